@@ -8,7 +8,8 @@ use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tonic::{Code, Status};
 
 use super::{documents, json};
-use crate::{Api, ClientId, frame};
+use crate::overload::Sender;
+use crate::{Api, frame};
 
 /// Shorter documents take less than a millisecond.
 const SHORT_BYTES_MAX: usize = 16 << 10;
@@ -16,7 +17,7 @@ const SHORT_BYTES_MAX: usize = 16 << 10;
 /// Converts for one client.
 pub(super) struct Converter {
     pub api: Api,
-    pub client: ClientId,
+    pub sender: Sender,
 }
 
 impl Converter {
@@ -51,7 +52,7 @@ impl Converter {
         if from.len() <= SHORT_BYTES_MAX {
             return convert(&from);
         }
-        let slot = self.api.0.overload.long_read(&self.client).await?;
+        let slot = self.api.0.overload.long_read(&self.sender).await?;
         let converted = tokio::task::spawn_blocking(move || {
             let _slot = slot;
             convert(&from)

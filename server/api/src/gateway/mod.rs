@@ -23,6 +23,7 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::Full;
 use tonic::Status;
 
+use crate::overload::Sender;
 use crate::{Api, ClientCertificate, ClientId, GRPC_OVERHEAD_BYTES, Grpc};
 use convert::Converter;
 use responses::ResponseMessages;
@@ -116,7 +117,7 @@ impl Gateway {
     fn converter(&self, head: &Parts) -> Converter {
         Converter {
             api: self.api.clone(),
-            client: head.extensions.get::<ClientId>().cloned().unwrap_or_default(),
+            sender: Sender::of(&head.extensions),
         }
     }
 

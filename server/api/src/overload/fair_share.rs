@@ -1,6 +1,6 @@
 //! A semaphore that serves waiting clients in round-robin order.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::ClientId;
+use super::Sender;
+use super::turns::{Queue, Turns};
 
 /// Maximum number of waiting requests per client, because each takes memory.
 const WAITING_PER_CLIENT_MAX: usize = 16_384;
@@ -27,9 +28,8 @@ struct RequestSlots {
 struct SlotsState {
     free: usize,
     waiting: usize,
-    queues: HashMap<ClientId, VecDeque<WaitingRequest>>,
-    /// Clients with waiting requests, in round-robin order.
-    round_robin: VecDeque<ClientId>,
+    /// By name, and within each name by address.
+    queues: Turns<Turns<VecDeque<WaitingRequest>>>,
 }
 
 struct WaitingRequest {
@@ -57,8 +57,7 @@ impl FairShare {
         let state = SlotsState {
             free: capacity,
             waiting: 0,
-            queues: HashMap::new(),
-            round_robin: VecDeque::new(),
+            queues: Turns::default(),
         };
         FairShare {
             shared: Arc::new(RequestSlots {
@@ -71,8 +70,8 @@ impl FairShare {
     }
 
     /// Returns None if the wait times out or too many requests of the client are waiting.
-    pub async fn acquire(&self, client: &ClientId, cost: usize) -> Option<RequestSlot> {
-        let slot = match self.shared.acquire(client, cost) {
+    pub async fn acquire(&self, sender: &Sender, cost: usize) -> Option<RequestSlot> {
+        let slot = match self.shared.acquire(sender, cost) {
             SlotResult::Free(slot) => return Some(slot),
             SlotResult::Waits(slot) => {
                 let waited = tokio::time::timeout(self.wait_max, slot).await;
@@ -106,28 +105,25 @@ impl RequestSlots {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn acquire(self: &Arc<Self>, client: &ClientId, cost: usize) -> SlotResult {
+    fn acquire(self: &Arc<Self>, sender: &Sender, cost: usize) -> SlotResult {
         // A request larger than the capacity takes all slots.
         let cost = cost.min(self.capacity);
         let mut state = self.state();
-        if state.round_robin.is_empty() && cost <= state.free {
+        if state.waiting == 0 && cost <= state.free {
             state.free -= cost;
             return SlotResult::Free(self.slot(cost));
         }
-        let waiting = state.queues.get(client).map_or(0, VecDeque::len);
-        if waiting >= WAITING_PER_CLIENT_MAX {
+        let address = &sender.client.0;
+        let queue = state
+            .queues
+            .queue(sender.name.as_ref().unwrap_or(address))
+            .queue(address);
+        if queue.len() >= WAITING_PER_CLIENT_MAX {
             return SlotResult::Full;
         }
         let (slot, waits) = oneshot::channel();
-        let waiter = WaitingRequest { cost, slot };
+        queue.push_back(WaitingRequest { cost, slot });
         state.waiting += 1;
-        match state.queues.get_mut(client) {
-            Some(queue) => queue.push_back(waiter),
-            None => {
-                state.queues.insert(client.clone(), VecDeque::from([waiter]));
-                state.round_robin.push_back(client.clone());
-            }
-        }
         SlotResult::Waits(waits)
     }
 
@@ -140,15 +136,9 @@ impl RequestSlots {
 
     /// Assigns free slots to waiting requests in round-robin order.
     fn assign_slots(self: &Arc<Self>, state: &mut SlotsState) {
-        while let Some(client) = state.round_robin.front() {
-            let queue = state.queues.get_mut(client);
-            let queue = queue.expect("a client with a turn has a queue");
-            let free = state.free;
-            if queue.front().is_some_and(|waiter| waiter.cost > free) {
-                return;
-            }
-            let waiter = queue.pop_front().expect("an empty queue goes with its turn");
-            let is_last = queue.is_empty();
+        while state.queues.first().is_some_and(|waiter| waiter.cost <= state.free)
+            && let Some(waiter) = state.queues.pop()
+        {
             state.waiting -= 1;
             state.free -= waiter.cost;
             if let Err(mut slot) = waiter.slot.send(self.slot(waiter.cost)) {
@@ -156,20 +146,6 @@ impl RequestSlots {
                 // the lock that is held here.
                 state.free += std::mem::take(&mut slot.cost);
             }
-            state.advance(is_last);
-        }
-    }
-}
-
-impl SlotsState {
-    fn advance(&mut self, is_last: bool) {
-        let Some(client) = self.round_robin.pop_front() else {
-            return;
-        };
-        if is_last {
-            self.queues.remove(&client);
-        } else {
-            self.round_robin.push_back(client);
         }
     }
 }
@@ -191,8 +167,11 @@ mod tests {
 
     use super::*;
 
-    fn client(name: &str) -> ClientId {
-        ClientId::at(&Arc::from(name))
+    fn client(address: &str) -> Sender {
+        Sender {
+            client: crate::ClientId::at(&Arc::from(address)),
+            name: None,
+        }
     }
 
     const LONG: Duration = Duration::from_secs(3600);
@@ -270,5 +249,27 @@ mod tests {
         let other = client("b");
         let (large, ()) = tokio::join!(share.acquire(&other, 1000), async { drop(small) });
         assert!(large.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn users_take_turns_and_so_do_the_addresses_of_each() {
+        let share = FairShare::new(1, LONG);
+        let running = share.acquire(&client("first"), 1).await;
+        let order = Mutex::new(Vec::new());
+        let ask = async |who: &'static str| {
+            let (user, address) = who.split_once('@').unwrap();
+            let caller = taffrail_member::Caller {
+                user: user.to_owned(),
+                auth_revision: 1,
+            };
+            let _slot = share.acquire(&client(address).logged_in_as(&caller), 1).await;
+            order.lock().unwrap().push(who);
+        };
+        let waiting = ["busy@a", "busy@a", "busy@b", "busy@c", "quiet@a", "quiet@a"].map(ask);
+        tokio::join!(biased; futures::future::join_all(waiting), async { drop(running) });
+        assert_eq!(
+            order.into_inner().unwrap(),
+            ["busy@a", "quiet@a", "busy@b", "quiet@a", "busy@c", "busy@a"]
+        );
     }
 }

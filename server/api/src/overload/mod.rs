@@ -5,6 +5,7 @@
 //! authentication, alarms, health checks and peer traffic need no slot.
 
 mod fair_share;
+mod turns;
 mod usage;
 mod watchers;
 
@@ -12,11 +13,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use taffrail_member::View;
+use axum::http::Extensions;
+use taffrail_member::{Caller, View};
 use taffrail_proto::etcdserverpb::request_op::Request as Operation;
 use taffrail_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use tonic::Request;
 
+use crate::ClientCertificate;
 use crate::status::{TOO_MANY_REQUESTS, WireError};
 use fair_share::FairShare;
 
@@ -59,22 +62,22 @@ impl Overload {
     }
 
     /// Waits for a slot for a request of this size. Hold it until the response is ready.
-    pub async fn request(&self, client: &ClientId, bytes: usize) -> Result<RequestSlot, WireError> {
+    pub async fn request(&self, sender: &Sender, bytes: usize) -> Result<RequestSlot, WireError> {
         let cost = bytes.max(REQUEST_BYTES_MIN);
-        self.requests.acquire(client, cost).await.ok_or(TOO_MANY_REQUESTS)
+        self.requests.acquire(sender, cost).await.ok_or(TOO_MANY_REQUESTS)
     }
 
     /// Waits for a slot for a range of few keys.
-    pub async fn short_read(&self, client: &ClientId, serializable: bool) -> Result<RequestSlot, WireError> {
+    pub async fn short_read(&self, sender: &Sender, serializable: bool) -> Result<RequestSlot, WireError> {
         if !serializable {
-            return self.request(client, REQUEST_BYTES_MIN).await;
+            return self.request(sender, REQUEST_BYTES_MIN).await;
         }
-        self.local_reads.acquire(client, 1).await.ok_or(TOO_MANY_REQUESTS)
+        self.local_reads.acquire(sender, 1).await.ok_or(TOO_MANY_REQUESTS)
     }
 
     /// Waits for a slot for a read of many keys. Take it last, when nothing else has to be waited for.
-    pub async fn long_read(&self, client: &ClientId) -> Result<RequestSlot, WireError> {
-        self.long_reads.acquire(client, 1).await.ok_or(TOO_MANY_REQUESTS)
+    pub async fn long_read(&self, sender: &Sender) -> Result<RequestSlot, WireError> {
+        self.long_reads.acquire(sender, 1).await.ok_or(TOO_MANY_REQUESTS)
     }
 
     pub fn waiting(&self) -> usize {
@@ -100,7 +103,36 @@ pub(crate) fn is_long_txn(txn: &TxnRequest, state: impl Fn() -> View) -> bool {
     ops.clone().all(is_range) && ops.any(is_long)
 }
 
-/// Returns the sender of a request. Requests that did not come over a connection count as one client.
+/// Who waits for a slot. Names take turns, so that nobody gains by sending from many addresses, or loses by sharing
+/// one behind a proxy.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Sender {
+    pub client: ClientId,
+    /// The user, or else the common name of the certificate.
+    name: Option<Arc<str>>,
+}
+
+impl Sender {
+    /// Returns what the connection of a request says about its sender.
+    pub fn of(request: &Extensions) -> Self {
+        let name = request
+            .get::<ClientCertificate>()
+            .map(|certificate| &certificate.common_name);
+        Sender {
+            client: request.get::<ClientId>().cloned().unwrap_or_default(),
+            name: name.filter(|name| !name.is_empty()).cloned(),
+        }
+    }
+
+    pub fn logged_in_as(mut self, caller: &Caller) -> Self {
+        if !caller.user.is_empty() {
+            self.name = Some(Arc::from(&*caller.user));
+        }
+        self
+    }
+}
+
+/// Returns the client of a request. Requests that did not come over a connection count as one client.
 pub(crate) fn client_of<T>(request: &Request<T>) -> ClientId {
     request.extensions().get::<ClientId>().cloned().unwrap_or_default()
 }

@@ -14,31 +14,32 @@ use tonic::{Request, Response, Status};
 use super::GrpcResult;
 use super::in_process_client::InProcessClient;
 use super::range_stream;
-use crate::overload::{ClientId, RequestSlot, client_of, is_long, is_long_txn};
+use crate::overload::{RequestSlot, Sender, is_long, is_long_txn};
 use crate::status::{self, NO_RANGE_STREAM};
 use crate::{Api, validate};
 
 #[tonic::async_trait]
 impl Kv for Api {
     async fn range(&self, request: Request<pb::RangeRequest>) -> GrpcResult<pb::RangeResponse> {
-        let (client, credentials) = (client_of(&request), self.credentials(&request));
+        let (sender, credentials) = (Sender::of(request.extensions()), self.credentials(&request));
         let request = request.into_inner();
         if !request.serializable {
             self.require_voter()?;
         }
         validate::range(&request)?;
         let caller = self.caller(&credentials).await?;
+        let sender = sender.logged_in_as(&caller);
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let answer = if is_long(&request, || self.member().view()) {
-            self.long_range(&client, caller, request).await?
+            self.long_range(&sender, caller, request).await?
         } else {
-            let _slot = self.0.overload.short_read(&client, request.serializable).await?;
+            let _slot = self.0.overload.short_read(&sender, request.serializable).await?;
             self.member().range(&caller, request).await
         };
         watched.answered(&answer);
         self.0
             .usage
-            .record(&client, &key, || answer.as_ref().map_or(0, Message::encoded_len));
+            .record(&sender.client, &key, || answer.as_ref().map_or(0, Message::encoded_len));
         self.respond(answer.map_err(status::read)?)
     }
 
@@ -57,46 +58,49 @@ impl Kv for Api {
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> GrpcResult<pb::PutResponse> {
-        let (client, credentials) = (client_of(&request), self.credentials(&request));
+        let (sender, credentials) = (Sender::of(request.extensions()), self.credentials(&request));
         let request = request.into_inner();
         validate::put(&request)?;
         let caller = self.caller(&credentials).await?;
+        let sender = sender.logged_in_as(&caller);
         let bytes = request.encoded_len();
-        let _slot = self.0.overload.request(&client, bytes).await?;
+        let _slot = self.0.overload.request(&sender, bytes).await?;
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let answer = self.member().put(&caller, request).await;
         watched.answered(&answer);
-        self.0.usage.record(&client, &key, || bytes);
+        self.0.usage.record(&sender.client, &key, || bytes);
         self.respond(answer.map_err(status::write)?)
     }
 
     async fn delete_range(&self, request: Request<pb::DeleteRangeRequest>) -> GrpcResult<pb::DeleteRangeResponse> {
-        let (client, credentials) = (client_of(&request), self.credentials(&request));
+        let (sender, credentials) = (Sender::of(request.extensions()), self.credentials(&request));
         let request = request.into_inner();
         validate::delete_range(&request)?;
         let caller = self.caller(&credentials).await?;
+        let sender = sender.logged_in_as(&caller);
         let bytes = request.encoded_len();
-        let _slot = self.0.overload.request(&client, bytes).await?;
+        let _slot = self.0.overload.request(&sender, bytes).await?;
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let answer = self.member().delete_range(&caller, request).await;
         watched.answered(&answer);
-        self.0.usage.record(&client, &key, || bytes);
+        self.0.usage.record(&sender.client, &key, || bytes);
         self.respond(answer.map_err(status::write)?)
     }
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> GrpcResult<pb::TxnResponse> {
-        let (client, credentials) = (client_of(&request), self.credentials(&request));
+        let (sender, credentials) = (Sender::of(request.extensions()), self.credentials(&request));
         let (request, bytes) = self.checked_txn(request.into_inner()).await?;
         let caller = self.caller(&credentials).await?;
+        let sender = sender.logged_in_as(&caller);
         let (watched, key) = (self.0.slow.watch(&request), first_key(&request));
         let answer = if is_long_txn(&request, || self.member().view()) {
-            self.long_txn(&client, caller, request).await?
+            self.long_txn(&sender, caller, request).await?
         } else {
-            let _slot = self.0.overload.request(&client, bytes).await?;
+            let _slot = self.0.overload.request(&sender, bytes).await?;
             self.member().txn(&caller, request).await
         };
         watched.answered(&answer);
-        self.0.usage.record(&client, &key, || bytes);
+        self.0.usage.record(&sender.client, &key, || bytes);
         self.respond(answer.map_err(status::txn)?)
     }
 
@@ -118,7 +122,7 @@ impl Api {
     /// There are few slots for long reads, so a request waits for the quorum before it takes one.
     async fn long_range(
         &self,
-        client: &ClientId,
+        sender: &Sender,
         caller: Caller,
         mut request: pb::RangeRequest,
     ) -> Result<Result<pb::RangeResponse, ReadError>, Status> {
@@ -128,14 +132,14 @@ impl Api {
             }
             request.serializable = true;
         }
-        let slot = self.0.overload.long_read(client).await?;
+        let slot = self.0.overload.long_read(sender).await?;
         let member = self.member().clone();
         run_to_completion(slot, async move { member.range(&caller, request).await }).await
     }
 
     async fn long_txn(
         &self,
-        client: &ClientId,
+        sender: &Sender,
         caller: Caller,
         request: pb::TxnRequest,
     ) -> Result<Result<pb::TxnResponse, TxnError>, Status> {
@@ -145,7 +149,7 @@ impl Api {
         {
             return Ok(Err(error.into()));
         }
-        let slot = self.0.overload.long_read(client).await?;
+        let slot = self.0.overload.long_read(sender).await?;
         let member = self.member().clone();
         run_to_completion(slot, async move { member.txn(&caller, request).await }).await
     }
