@@ -7,8 +7,9 @@ use std::marker::PhantomData;
 use std::sync::OnceLock;
 
 use prost::Message;
+use prost::bytes::Buf;
 use tonic::Status;
-use tonic::codec::{BufferSettings, Codec, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic_prost::{ProstCodec, ProstDecoder};
 
 /// Space for the header of the frame and a small response.
@@ -21,16 +22,18 @@ const YIELD_BYTES: usize = 32 << 10;
 
 /// Messages above this take milliseconds to encode.
 const LARGE_BYTES: usize = 1 << 20;
+/// Decoding is slower: every few bytes may be an operation of a transaction.
+const LARGE_RECEIVED_BYTES: usize = 256 << 10;
 
-/// Runs the encoding of a large message where it does not delay other work.
-pub type EncodeAside = fn(&mut dyn FnMut());
+/// Runs the encoding or decoding of a large message where it does not delay other work.
+pub type RunAside = fn(&mut dyn FnMut());
 
-static ENCODE_ASIDE: OnceLock<EncodeAside> = OnceLock::new();
+static RUN_ASIDE: OnceLock<RunAside> = OnceLock::new();
 
-/// Sets how large messages are encoded. Only the first call has an effect. Without it, they are encoded like all
-/// others.
-pub fn encode_large_messages_by(aside: EncodeAside) {
-    ENCODE_ASIDE.get_or_init(|| aside);
+/// Sets how large messages are encoded and decoded. Only the first call has an effect. Without it, they are treated
+/// like all others.
+pub fn convert_large_messages_by(aside: RunAside) {
+    RUN_ASIDE.get_or_init(|| aside);
 }
 
 /// Encodes `T`, decodes `U`.
@@ -50,14 +53,17 @@ where
     type Encode = T;
     type Decode = U;
     type Encoder = FittingEncoder<T>;
-    type Decoder = ProstDecoder<U>;
+    type Decoder = FittingDecoder<U>;
 
     fn encoder(&mut self) -> Self::Encoder {
         FittingEncoder(PhantomData)
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstCodec::<T, U>::raw_decoder(BufferSettings::new(REQUEST_BYTES, YIELD_BYTES))
+        FittingDecoder(ProstCodec::<T, U>::raw_decoder(BufferSettings::new(
+            REQUEST_BYTES,
+            YIELD_BYTES,
+        )))
     }
 }
 
@@ -74,7 +80,7 @@ impl<T: Message> Encoder for FittingEncoder<T> {
             buffer.reserve(bytes);
             encoded = item.encode(&mut *buffer);
         };
-        match ENCODE_ASIDE.get() {
+        match RUN_ASIDE.get() {
             Some(aside) if bytes > LARGE_BYTES => aside(&mut encode),
             _ => encode(),
         }
@@ -83,5 +89,27 @@ impl<T: Message> Encoder for FittingEncoder<T> {
 
     fn buffer_settings(&self) -> BufferSettings {
         BufferSettings::new(RESPONSE_BYTES, YIELD_BYTES)
+    }
+}
+
+pub struct FittingDecoder<U>(ProstDecoder<U>);
+
+impl<U: Message + Default> Decoder for FittingDecoder<U> {
+    type Item = U;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
+        match RUN_ASIDE.get() {
+            Some(aside) if buffer.remaining() > LARGE_RECEIVED_BYTES => {
+                let mut decoded = Ok(None);
+                aside(&mut || decoded = self.0.decode(buffer));
+                decoded
+            }
+            _ => self.0.decode(buffer),
+        }
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        self.0.buffer_settings()
     }
 }

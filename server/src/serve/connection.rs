@@ -208,7 +208,8 @@ impl Connections {
 
     async fn serve_pending(mut self, pending: PendingConnection, service: PortService) {
         let remote = pending.remote();
-        let handshake = async { pending.move_to_this_runtime().ok()?.handshake().await };
+        // Boxed, so that its memory is freed when it is done.
+        let handshake = Box::pin(async { pending.move_to_this_runtime().ok()?.handshake().await });
         let accepted = tokio::select! {
             accepted = handshake => accepted,
             () = wait_until_set(&mut self.stopped) => None,
@@ -222,7 +223,10 @@ impl Connections {
             return;
         };
         let service = service.of(&stream, certificate, remote);
-        self.timer.clone().time(self.serve_connection(stream, service)).await;
+        self.timer
+            .clone()
+            .time(Box::pin(self.serve_connection(stream, service)))
+            .await;
         drop(permit);
     }
 

@@ -15,12 +15,12 @@ use futures::task::AtomicWaker;
 use tokio::io::AsyncWrite;
 
 use super::buffered_stream::BufferedStream;
-use super::poll_time::PollTimer;
+use super::poll_time::{PollTimer, Timed};
 
 /// After this many rounds, other tasks get their turn.
 const ROUNDS_MAX: usize = 16;
 
-type RequestFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
+type RequestFuture = Timed<Pin<Box<dyn Future<Output = ()> + Send>>>;
 
 /// Where the connection puts the requests that it has received.
 #[derive(Clone)]
@@ -44,7 +44,7 @@ impl NewRequests {
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for NewRequests {
     fn execute(&self, request: F) {
-        let request = Box::pin(self.timer.clone().time(request));
+        let request: RequestFuture = self.timer.clone().time(Box::pin(request));
         let mut requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
         requests.push(request);
     }

@@ -31,7 +31,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 const HANDSHAKE_RECORD: u8 = 0x16;
 
 pub(super) type Socket = Either<TcpStream, UnixStream>;
-pub(super) type ConnectionStream = Either<Socket, TlsStream<Socket>>;
+pub(super) type ConnectionStream = Either<Socket, Box<TlsStream<Socket>>>;
 
 pub struct Listener {
     socket: Either<TcpListener, UnixListener>,
@@ -220,7 +220,7 @@ impl PendingConnection {
         let first = tokio::time::timeout(SILENCE_MAX, stream.fill_buf()).await;
         first.ok()?.ok().filter(|bytes| !bytes.is_empty())?;
         Some(AcceptedConnection {
-            stream: Either::Right(stream),
+            stream: Either::Right(Box::new(stream)),
             certificate,
             permit: self.permit,
         })

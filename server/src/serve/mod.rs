@@ -18,7 +18,7 @@ use anyhow::Result;
 use axum::Router;
 use taffrail_api::{Api, Grpc, Metrics};
 use taffrail_consensus::PeerService;
-use taffrail_proto::codec::encode_large_messages_by;
+use taffrail_proto::codec::convert_large_messages_by;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -116,7 +116,7 @@ impl Listeners {
             },
         } = self;
         metrics.client_connections_max.set(client_limit.max() as i64);
-        encode_large_messages_by(poll_time::run_blocking);
+        convert_large_messages_by(poll_time::run_blocking);
         let (stop, stopped) = watch::channel(false);
         let mut serving = Serving {
             open: watch::Sender::new(false),

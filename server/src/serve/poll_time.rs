@@ -4,9 +4,9 @@
 //! requests of that worker, so such work belongs on a blocking thread.
 
 use std::cell::Cell;
-use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use taffrail_api::Metrics;
@@ -31,18 +31,8 @@ impl PollTimer {
     }
 
     /// Runs a future and measures the time of each poll.
-    pub async fn time<F: Future>(self, work: F) -> F::Output {
-        let mut work = pin!(work);
-        poll_fn(|cx| {
-            let before = NOT_COUNTED.replace(Duration::ZERO);
-            let started = now();
-            let polled = work.as_mut().poll(cx);
-            let took = now().saturating_sub(started);
-            self.record(took.saturating_sub(NOT_COUNTED.get()));
-            NOT_COUNTED.set(before + took);
-            polled
-        })
-        .await
+    pub fn time<F: Future + Unpin>(self, work: F) -> Timed<F> {
+        Timed { timer: self, work }
     }
 
     fn record(&self, held: Duration) {
@@ -53,6 +43,26 @@ impl PollTimer {
         if self.reported.is_due() {
             tracing::warn!(?held, "a request blocked an async worker and delayed other requests");
         }
+    }
+}
+
+/// Not an `async fn`, which would take the space of the future twice, for every connection and every request.
+pub(super) struct Timed<F> {
+    timer: PollTimer,
+    work: F,
+}
+
+impl<F: Future + Unpin> Future for Timed<F> {
+    type Output = F::Output;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
+        let before = NOT_COUNTED.replace(Duration::ZERO);
+        let started = now();
+        let polled = Pin::new(&mut self.work).poll(cx);
+        let took = now().saturating_sub(started);
+        self.timer.record(took.saturating_sub(NOT_COUNTED.get()));
+        NOT_COUNTED.set(before + took);
+        polled
     }
 }
 

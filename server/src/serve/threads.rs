@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use futures::FutureExt;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 
@@ -86,11 +87,7 @@ impl ServerThreads {
             },
         );
         let counted = CountedConnection::new(thread);
-        let connection = async move {
-            connection.await;
-            drop(counted);
-        };
-        open.spawn_on(connection, &thread.runtime);
+        open.spawn_on(connection.map(|()| drop(counted)), &thread.runtime);
     }
 }
 
