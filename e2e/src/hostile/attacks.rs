@@ -37,6 +37,7 @@ enum Kind {
     LargeJson,
     ResumingStreams,
     LargeDeletion,
+    RangesInTxns,
 }
 
 const fn attack(kind: Kind, name: &'static str) -> Attack {
@@ -47,7 +48,7 @@ const fn attack(kind: Kind, name: &'static str) -> Attack {
     Attack { name, flags, tls, kind }
 }
 
-pub const ATTACKS: [Attack; 13] = [
+pub const ATTACKS: [Attack; 14] = [
     attack(Kind::OverlappingTxn, "transaction of 2 MB whose operations may overlap"),
     attack(Kind::LeavingWatchers, "100,000 equal watchers leave at once"),
     attack(Kind::ResumingWatchers, "1,000 watchers resume 100,000 events ago"),
@@ -70,6 +71,10 @@ pub const ATTACKS: [Attack; 13] = [
         "400 streams continue 200,000 foreign changes ago",
     ),
     attack(Kind::LargeDeletion, "50,000 keys are deleted at once"),
+    attack(
+        Kind::RangesInTxns,
+        "8 transactions at a time write a key and search 100,000",
+    ),
 ];
 
 const WATCHERS: usize = 100_000;
@@ -100,7 +105,7 @@ impl Attack {
     /// Writes the data that the attack needs, before the measurement begins.
     pub(super) async fn prepare(&self, member: &Member) {
         match self.kind {
-            Kind::ResumingWatchers | Kind::FilteredRanges => fill(member, KEYS, 10).await,
+            Kind::ResumingWatchers | Kind::FilteredRanges | Kind::RangesInTxns => fill(member, KEYS, 10).await,
             Kind::LargeRanges | Kind::UnreadSnapshots => fill(member, 10_000, 10_000).await,
             Kind::Keepalives => {
                 for id in 1..=LEASES {
@@ -129,6 +134,7 @@ impl Attack {
             Kind::ResumingWatchers => drop(watch(member, RESUMING, 2).await),
             Kind::Keepalives => renew(member).await,
             Kind::FilteredRanges => ranges(member, filtered()).await,
+            Kind::RangesInTxns => search_in_txns(member).await,
             Kind::LargeRanges => ranges(member, requests::everything()).await,
             Kind::SilentConnections => connect_silently(member).await,
             Kind::WrongPasswords => guess_passwords(member).await,
@@ -211,6 +217,17 @@ async fn ranges(member: &Member, request: RangeRequest) {
             .collect();
         calls.collect::<Vec<_>>().await;
     }
+}
+
+async fn search_in_txns(member: &Member) {
+    let clients = (0..RANGES).map(|_| async {
+        let client = Client::new(member.address());
+        for _ in 0..RANGE_ROUNDS {
+            let operations = vec![requests::op_put("written", ""), filtered().into()];
+            client.txn(requests::txn(vec![], operations, vec![])).await;
+        }
+    });
+    join_all(clients).await;
 }
 
 /// Opens connections without a handshake, while the ordinary client must still be able to connect.

@@ -125,7 +125,7 @@ impl ApplyListener {
             }
             Ok(Response::Compaction(_)) => self.compacted.notify_one(),
             Ok(Response::Alarm(_)) => self.update_alarms(view),
-            Ok(Response::Txn(_)) => {
+            Ok(Response::Txn(_) | Response::UnreadTxn(_)) => {
                 self.metrics.txns.inc();
             }
             Ok(Response::Auth) if !view.auth().enabled() => self.tokens.clear(),

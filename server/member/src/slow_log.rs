@@ -97,7 +97,11 @@ fn size(answer: &Response) -> String {
         Response::LeaseGrant(answer) => answer.encoded_len(),
         Response::LeaseRevoke { answer, .. } => answer.encoded_len(),
         Response::Alarm(answer) => answer.encoded_len(),
-        Response::Nothing | Response::LeaseCheckpoint | Response::Auth | Response::Authenticated { .. } => {
+        Response::Nothing
+        | Response::UnreadTxn(_)
+        | Response::LeaseCheckpoint
+        | Response::Auth
+        | Response::Authenticated { .. } => {
             return String::new();
         }
     };

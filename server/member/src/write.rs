@@ -7,26 +7,31 @@ use taffrail_proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
     PutRequest, PutResponse, TxnRequest, TxnResponse,
 };
-use taffrail_store::{Caller, Response};
+use taffrail_store::{Caller, Response, UnreadTxn};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use crate::entry::{self, LogRequest};
 use crate::maintenance::quota;
+use crate::metrics::InProgress;
 use crate::{Member, ReadError, Timeout, WriteError, read};
 
 /// How long a write waits if this member is far behind with applying entries.
 const APPLY_LAG_WAIT_MAX: Duration = Duration::from_secs(1);
+/// Applied transactions whose long ranges are read at the same time. Each keeps a core busy.
+const TXN_READS_MAX: usize = 2;
 
-/// Limits the total size of proposals in flight.
+/// Limits the total size of proposals in flight, and the reads that complete their answers.
 pub(crate) struct Admission {
     inflight_bytes: Arc<Semaphore>,
+    txn_reads: Arc<Semaphore>,
 }
 
 impl Admission {
     pub fn new(inflight_bytes_max: usize) -> Self {
         Admission {
             inflight_bytes: Arc::new(Semaphore::new(inflight_bytes_max)),
+            txn_reads: Arc::new(Semaphore::new(TXN_READS_MAX)),
         }
     }
 
@@ -69,7 +74,25 @@ impl Member {
             return Ok(self.read_txn(caller, txn).await?);
         }
         self.check_quota(quota::txn_cost(&txn)).await?;
-        Ok(expect_answer!(self.propose(caller, txn).await?, Txn)?)
+        match self.propose(caller, txn).await? {
+            // Boxed, so that the many other transactions that wait stay small.
+            Response::UnreadTxn(unread) => Box::pin(self.read_ranges(unread)).await,
+            response => Ok(expect_answer!(response, Txn)?),
+        }
+    }
+
+    /// Reads the ranges of an applied transaction. It keeps an old state while it waits, so it must not wait for long.
+    /// The error is a timeout, which tells clients that the transaction may have been applied.
+    async fn read_ranges(&self, unread: Box<UnreadTxn>) -> Result<TxnResponse, TxnError> {
+        let turn = Arc::clone(&self.0.admission.txn_reads).acquire_owned();
+        let turn = tokio::time::timeout(self.0.config.request_timeout, turn).await;
+        let turn = turn.map_err(|_| WriteError::TimedOut(Timeout::Unexplained))?;
+        let _reading = InProgress::new(&self.metrics().long_reads);
+        let read = move || {
+            let _turn = turn;
+            unread.read()
+        };
+        Ok(read::off_worker(read).await?)
     }
 
     /// Raises the compaction floor. With `physical`, returns only after the disk space has been reclaimed.

@@ -8,7 +8,7 @@ use taffrail_proto::etcdserverpb::{
 };
 use taffrail_proto::mvccpb::Event;
 
-use crate::ApplyError;
+use crate::{ApplyError, UnreadTxn};
 
 /// A position in the raft log. It is stored in the same batch as the data produced by the log up to this entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,6 +72,7 @@ pub enum Response {
     Put(PutResponse),
     DeleteRange(DeleteRangeResponse),
     Txn(TxnResponse),
+    UnreadTxn(Box<UnreadTxn>),
     Compaction(CompactionResponse),
     LeaseGrant(LeaseGrantResponse),
     /// `id` is the ID of the lease.

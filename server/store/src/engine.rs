@@ -191,13 +191,14 @@ impl Engine {
         let gate = &self.merger.gate;
         gate.tables_bytes
             .store(self.current.tree.disk_space(), Ordering::Relaxed);
-        let runs = self
-            .keyspaces()
-            .map(|keyspace| keyspace.tree.l0_run_count())
-            .into_iter()
-            .max();
         let memtable_bytes = self.database.write_buffer_size();
-        Ok(gate.disk()?.check(memtable_bytes, gate.waits(), runs.unwrap_or(0)))
+        Ok(gate.disk()?.check(memtable_bytes, gate.waits(), self.unmerged_runs()))
+    }
+
+    /// Returns how many sorted runs wait to be merged in the keyspace that has the most.
+    pub(crate) fn unmerged_runs(&self) -> usize {
+        let runs = self.keyspaces().map(|keyspace| keyspace.tree.l0_run_count());
+        runs.into_iter().max().unwrap_or(0)
     }
 
     /// Fails if a write of the engine's workers has failed. Nothing is written to tables after that, so waiting for it

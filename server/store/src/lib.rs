@@ -36,7 +36,7 @@ mod transfer;
 mod view;
 
 pub use applied::{Applied, ApplyResult, Content, Entry, Position, Response};
-pub use apply::Applier;
+pub use apply::{Applier, UnreadTxn};
 pub use auth::{Auth, AuthError, Caller, PermitError, ROOT};
 pub use check::{CheckReport, Finding};
 pub use describe::{Described, describe};

@@ -8,8 +8,8 @@ use std::thread;
 
 use fjall::{AbstractTree, Keyspace};
 
-use crate::StoreFailure;
 use crate::engine::{Engine, FLUSH_PAUSE};
+use crate::{StoreFailure, merger};
 
 /// At four sealed memtables, the engine blocks writes, and does not notice there if its worker has failed.
 const SEALED_MAX: usize = 3;
@@ -69,14 +69,17 @@ impl MemtableLimits {
 
 impl Engine {
     /// Call this before each commit. Seals full memtables. If too many wait to be written, it waits for them, so that
-    /// memory does not grow; it fails if they will never be written.
+    /// memory does not grow; it fails if they will never be written. It also pauses while merges lag behind.
     pub(crate) fn seal_full_memtables(&self) -> Result<(), StoreFailure> {
         let limits = &self.memtables;
         let bytes = self.database.write_buffer_size();
         if bytes.abs_diff(limits.checked_bytes.load(Ordering::Relaxed)) < limits.step_bytes {
             return Ok(());
         }
-        limits.checked_bytes.store(bytes, Ordering::Relaxed);
+        let written_bytes = bytes.saturating_sub(limits.checked_bytes.swap(bytes, Ordering::Relaxed));
+        if let Some(pause) = merger::write_pause(self.unmerged_runs(), written_bytes) {
+            thread::sleep(pause);
+        }
         for (keyspace, bytes_max) in &limits.keyspaces {
             if keyspace.tree.active_memtable().size() < *bytes_max {
                 continue;

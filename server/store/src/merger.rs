@@ -11,11 +11,22 @@ use fjall::compaction::Leveled;
 use fjall::{AbstractTree, Database, Keyspace};
 
 use crate::StoreFailure;
-use crate::room::MergeGate;
+use crate::room::{MergeGate, RUNS_MAX};
 
-/// Pause after no keyspace needed a merge. Few tables are written in this time, and the engine slows writes down only
-/// when 20 wait.
+/// Pause after no keyspace needed a merge. Few tables are written in this time.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// Speed of writes with one run more than [`RUNS_MAX`]. Each further run halves it.
+const PACED_BYTES_PER_SECOND: f64 = 128e6;
+const WRITE_PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// Returns how long to pause after writing so much, while so many sorted runs wait to be merged. The engine itself
+/// hardly slows writes down, and at 30 runs stops them until a whole merge has ended.
+pub(crate) fn write_pause(runs: usize, written_bytes: u64) -> Option<Duration> {
+    let halvings = runs.checked_sub(RUNS_MAX + 1)?.min(16);
+    let seconds = (written_bytes << halvings) as f64 / PACED_BYTES_PER_SECOND;
+    Some(Duration::from_secs_f64(seconds).min(WRITE_PAUSE_MAX))
+}
 
 /// For the engine's own worker. No keyspace reaches these limits, so it only moves tables to other levels.
 pub(crate) fn worker_strategy() -> Arc<Leveled> {
@@ -141,5 +152,15 @@ mod tests {
             thread::yield_now();
         }
         assert_eq!(*rows.get("key").unwrap().unwrap(), [7]);
+    }
+
+    #[test]
+    fn writes_slow_down_step_by_step_while_merges_lag_behind() {
+        let millis = |runs| write_pause(runs, 256_000).map(|pause| pause.as_millis());
+        assert_eq!([0, 16].map(millis), [None, None]);
+        assert_eq!(
+            [17, 18, 23, 24, 29, 500].map(millis),
+            [2, 4, 128, 200, 200, 200].map(Some)
+        );
     }
 }

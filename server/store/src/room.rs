@@ -24,8 +24,8 @@ const LOG_BYTES: u64 = 64 << 20;
 /// Merging checks the disk again after this many bytes.
 const MERGE_CHECK_BYTES: usize = 1 << 20;
 const MERGE_PAUSE: Duration = Duration::from_millis(100);
-/// Sorted runs that may wait to be merged. The engine slows writes down from 20 on, and stops them at 30.
-const RUNS_MAX: usize = 16;
+/// Sorted runs that may wait to be merged. With more, writes are slowed down. The engine stops them at 30.
+pub(crate) const RUNS_MAX: usize = 16;
 
 /// No disk is filled faster than this.
 const WRITTEN_PER_SECOND_BYTES_MAX: u64 = 2 << 30;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use arc_swap::ArcSwap;
 use fjall::{AbstractTree, OwnedWriteBatch, PersistMode};
@@ -67,6 +67,9 @@ pub(crate) struct Shared {
     pages: PagedStates,
     /// Number of states that other members have started to send.
     incoming: AtomicU64,
+    /// Engines that [`Store::limit_old_states`] has seen. It closes them once they are replaced and unused. Otherwise
+    /// the last reader would wait for their threads and delete their files, and that may be raft or a connection.
+    engines: Mutex<Vec<Arc<Engine>>>,
 }
 
 impl Shared {
@@ -86,6 +89,7 @@ impl Shared {
             newest: ArcSwap::from_pointee(pinned),
             pages: PagedStates::default(),
             incoming: AtomicU64::new(0),
+            engines: Mutex::default(),
         })
     }
 
@@ -122,11 +126,18 @@ impl Shared {
         pinned
     }
 
-    /// Makes a state from another member visible. The files of the previous state are deleted with its last reader.
+    /// Makes a state from another member visible. The files of the previous state are deleted after its last reader.
     pub(crate) fn replace(&self, pinned: Pinned) {
         let before = self.newest.swap(Arc::new(pinned));
         before.engine.state_dir.mark_obsolete();
         self.pages.clear();
+    }
+
+    fn close_replaced_engines(&self) {
+        let newest = self.newest().engine.clone();
+        let mut engines = self.engines.lock().unwrap_or_else(PoisonError::into_inner);
+        engines.retain(|engine| Arc::strong_count(engine) > 1 && !Arc::ptr_eq(engine, &newest));
+        engines.push(newest);
     }
 
     pub(crate) fn page_at(&self, revision: i64) -> Option<Arc<Pinned>> {
@@ -237,6 +248,7 @@ impl Store {
     /// Frees what only old states need, and releases pages early if that is not enough. Call this at least once a
     /// second. Blocks while the engine registers a table.
     pub fn limit_old_states(&self) -> Result<(), StoreFailure> {
+        self.shared.close_replaced_engines();
         loop {
             let engine = self.shared.newest().engine.clone();
             let bytes = engine.forget_unread_versions()?;

@@ -389,3 +389,17 @@ fn maintenance_and_reads_continue_while_states_are_replaced() {
     target.store.clean().unwrap();
     assert_eq!(target.store.sizes().total_bytes, source.store.sizes().in_use_bytes);
 }
+
+#[test]
+fn a_replaced_state_is_deleted_by_whoever_limits_old_states_and_not_by_its_last_reader() {
+    let mut fixture = Fixture::new();
+    fixture.put("key", "value");
+    fixture.store.limit_old_states().unwrap();
+    let (reader, files) = (fixture.view(), fixture.path().join("engine"));
+    transfer(&reader, &fixture.store, &mut fixture.applier);
+    fixture.store.limit_old_states().unwrap();
+    drop(reader);
+    assert!(files.exists());
+    fixture.store.limit_old_states().unwrap();
+    assert!(!files.exists());
+}

@@ -172,3 +172,40 @@ fn a_view_answers_transactions_of_reads() {
     assert_eq!([0, 1].map(|at| value(&response, at).unwrap()), ["2", "1"]);
     assert_eq!(response.header.unwrap().revision, 3);
 }
+
+#[test]
+fn long_ranges_are_read_later_and_see_the_state_of_their_place_in_the_transaction() {
+    let mut fixture = Fixture::new();
+    let keys: Vec<_> = (0..3000).map(|number| put(&format!("k{number:04}"), "old")).collect();
+    fixture.apply_all(&keys);
+    let first = || {
+        RequestOp::from(RangeRequest {
+            limit: 1,
+            ..range("k", "l")
+        })
+    };
+    let deletes = RequestOp::from(taffrail_proto::etcdserverpb::DeleteRangeRequest::new("k0", "k2"));
+    let success = vec![first(), deletes, first(), puts("k", "new"), first()];
+    let requests = [put("k0000", "same batch"), txn(TxnRequest::new(success, vec![]))];
+    let entries = requests.map(|request| fixture.entry(&request));
+    let before = fixture.view();
+    let Ok(Response::UnreadTxn(unread)) = fixture.applier.apply(&entries).unwrap().remove(1).answer else {
+        panic!("the apply thread has read 3,000 keys");
+    };
+    let last = fixture.delete("k", "l").revision;
+    fixture.compact(last);
+    fixture.store.clean().unwrap();
+    assert_eq!(fixture.range(range("k", "l")).count, 0);
+
+    let response = unread.read().unwrap();
+    assert_eq!(
+        [0, 2, 4].map(|at| value(&response, at).unwrap()),
+        ["same batch", "old", "new"]
+    );
+    let counts = response.responses.iter().filter_map(|op| match &op.response {
+        Some(OpResponse::ResponseRange(range)) => Some(range.count),
+        _ => None,
+    });
+    assert_eq!(counts.collect::<Vec<_>>(), [3000, 1000, 1001]);
+    assert_eq!(before.range(&range("k", "l")).unwrap().kvs.len(), 3000);
+}

@@ -71,7 +71,8 @@ impl Member {
         self.permit_user(caller).map_err(ReadError::from)?;
         let before = self.view();
         if keys {
-            before.permit_lease(caller, id, false).map_err(ReadError::from)?;
+            let (view, caller) = (before.clone(), caller.clone());
+            off_worker(move || view.permit_lease(&caller, id, false)).await?;
         }
         let left = timeout(self.config().request_timeout, self.time_to_live_by_leader(id, keys)).await;
         let auth_changed = before.auth().enabled() && self.view().auth().revision() != before.auth().revision();

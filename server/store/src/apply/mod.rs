@@ -1,7 +1,7 @@
 //! Applies log entries: each results in changes and an answer.
 //!
 //! Input: committed entries in log order. Output: an [`Applied`] for each. Invariants: the entries of one call are
-//! committed in one engine batch together with the position they reach (a transaction that reads an older revision
+//! committed in one engine batch together with the position they reach (a transaction whose ranges are read later
 //! splits the batch). An entry sees the changes of all entries before it. An entry at or below the applied position is
 //! skipped, and a gap is an error. A refused entry changes only the position.
 
@@ -14,6 +14,7 @@ mod compare;
 mod kv;
 mod lease;
 mod txn;
+mod txn_reads;
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ use crate::store::Shared;
 use crate::{Applied, ApplyError, ApplyResult, Content, Entry, Position, Response, StoreFailure};
 
 pub(crate) use txn::read_txn;
+pub use txn_reads::UnreadTxn;
 
 /// The only writer of a store.
 pub struct Applier {

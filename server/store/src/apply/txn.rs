@@ -7,6 +7,7 @@ use taffrail_proto::etcdserverpb::{
 };
 use taffrail_proto::mvccpb::Event;
 
+use super::txn_reads::{self, UnreadRange, UnreadTxn};
 use super::{EntryOutcome, compare, header, kv};
 use crate::mvcc::{self, Change, Current, Writer};
 use crate::planted::{Bug, planted};
@@ -45,13 +46,17 @@ fn decide<'a>(current: Current<'_>, txn: &'a TxnRequest) -> Result<ChosenBranche
     })
 }
 
-impl ChosenBranches<'_> {
-    fn reads_by_revision(&self) -> bool {
-        self.steps.iter().any(|step| match step {
-            TxnStep::Range(range) => range.revision > 0,
-            TxnStep::Txn(nested) => nested.reads_by_revision(),
-            _ => false,
-        })
+impl<'a> ChosenBranches<'a> {
+    fn ranges(&self) -> Vec<&'a RangeRequest> {
+        let mut ranges = Vec::new();
+        for step in &self.steps {
+            match step {
+                TxnStep::Range(range) => ranges.push(*range),
+                TxnStep::Txn(nested) => ranges.extend(nested.ranges()),
+                _ => {}
+            }
+        }
+        ranges
     }
 }
 
@@ -60,15 +65,22 @@ pub(super) fn txn(writer: &mut Writer, request: &TxnRequest, events: &mut Vec<Ev
     if let Err(refused) = check(writer, &path)? {
         return Ok(Err(refused));
     }
-    if path.reads_by_revision() && !planted(Bug::TransactionReadsOldBatch) {
-        // Reads at a revision see only committed versions, so the entries before this transaction must be committed.
+    let mut unread = (!txn_reads::are_short(writer.current(), &path.ranges())?).then(Vec::new);
+    if unread.is_some() && !planted(Bug::TransactionReadsOldBatch) {
+        // Other threads see only committed versions, so the entries before this transaction must be committed.
         writer.commit()?;
     }
     let mut change = writer.begin();
-    let mut response = run(writer, &mut change, &path)?;
+    let mut response = run(writer, &mut change, &path, &mut unread)?;
     response.header = header(change.revision());
     *events = writer.finish(change);
-    Ok(Ok(Response::Txn(response)))
+    Ok(Ok(match unread {
+        Some(ranges) => {
+            let before = writer.committed().clone();
+            Response::UnreadTxn(Box::new(UnreadTxn::new(before, events, ranges, response)))
+        }
+        None => Response::Txn(response),
+    }))
 }
 
 /// Refuses the transaction with the error of the first operation that would be refused.
@@ -93,16 +105,21 @@ fn check(writer: &Writer, path: &ChosenBranches<'_>) -> Result<Result<(), ApplyE
     Ok(Ok(()))
 }
 
-fn run(writer: &mut Writer, change: &mut Change, path: &ChosenBranches<'_>) -> Result<TxnResponse, StoreFailure> {
+fn run(
+    writer: &mut Writer,
+    change: &mut Change,
+    path: &ChosenBranches<'_>,
+    unread: &mut Option<Vec<UnreadRange>>,
+) -> Result<TxnResponse, StoreFailure> {
     let mut responses = Vec::with_capacity(path.steps.len());
     for step in &path.steps {
         let response = match step {
-            TxnStep::Range(range) => Some(OpResponse::ResponseRange(range_in(writer, change, range)?)),
+            TxnStep::Range(range) => Some(OpResponse::ResponseRange(range_in(writer, change, range, unread)?)),
             TxnStep::Put(put) => Some(OpResponse::ResponsePut(kv::put_in(writer, change, put)?)),
             TxnStep::DeleteRange(delete) => Some(OpResponse::ResponseDeleteRange(kv::delete_range_in(
                 writer, change, delete,
             )?)),
-            TxnStep::Txn(nested) => Some(OpResponse::ResponseTxn(run(writer, change, nested)?)),
+            TxnStep::Txn(nested) => Some(OpResponse::ResponseTxn(run(writer, change, nested, unread)?)),
             TxnStep::Nothing => None,
         };
         responses.push(ResponseOp { response });
@@ -115,17 +132,23 @@ fn run(writer: &mut Writer, change: &mut Change, path: &ChosenBranches<'_>) -> R
     })
 }
 
-/// A range without a revision sees the earlier changes of the same transaction.
-fn range_in(writer: &Writer, change: &Change, request: &RangeRequest) -> Result<RangeResponse, StoreFailure> {
+/// A range sees the earlier changes of the same transaction. If ranges are left `unread`, this one is only noted there.
+fn range_in(
+    writer: &Writer,
+    change: &Change,
+    request: &RangeRequest,
+    unread: &mut Option<Vec<UnreadRange>>,
+) -> Result<RangeResponse, StoreFailure> {
     let newest = change.revision();
-    if request.revision <= 0 {
+    let Some(unread) = unread else {
         return mvcc::range(writer.current(), request, newest, newest);
-    }
-    let committed = writer.committed();
-    let current = committed.current();
-    let mut response = mvcc::range(current, request, request.revision, committed.state.row.revision)?;
-    response.header = header(newest);
-    Ok(response)
+    };
+    unread.push(UnreadRange {
+        request: request.clone(),
+        changes: change.events.len(),
+        newest,
+    });
+    Ok(RangeResponse::default())
 }
 
 /// Runs a transaction without writes on a view.

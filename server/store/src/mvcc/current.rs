@@ -16,9 +16,9 @@ use crate::schema::record::Record;
 pub(crate) struct Current<'a> {
     pub(crate) engine: &'a Engine,
     pub(crate) snapshot: &'a Snapshot,
-    /// Uncommitted changes of the current batch. None for readers.
+    /// Changes that the snapshot lacks: those of the current batch, or of the transaction that reads.
     pub(crate) overlay: Option<&'a Overlay>,
-    /// Recently written records, including uncommitted ones. None for readers.
+    /// Recently written records, including uncommitted ones. Only the applier has them.
     pub(crate) recent: Option<&'a RecentRecords>,
     pub(crate) counts: &'a KeyCounts,
     /// The snapshot's revision.

@@ -36,7 +36,7 @@ pub(crate) use events::{EventQuery, events};
 pub(crate) use generation::Generation;
 pub(crate) use hash::{hash_all, hash_kv};
 pub(crate) use key_range::KeyRange;
-pub(crate) use overlay::Rows;
+pub(crate) use overlay::{Overlay, Rows};
 pub(crate) use paged_states::PagedStates;
 pub(crate) use range::{check_revision, range, range_in_txn, reads_at_most};
 pub(crate) use revisions::{KeptVersions, VersionLocations};

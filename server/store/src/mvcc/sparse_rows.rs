@@ -94,7 +94,9 @@ impl<'a> SparseRows<'a> {
         }
         let now = Instant::now();
         let took = now.duration_since(std::mem::replace(&mut self.timed, now));
-        if took < SLOW || !is_gap_known {
+        // The state in the middle of an earlier transaction is that of no revision.
+        let is_between_revisions = self.current.overlay.is_some() && self.current.recent.is_none();
+        if took < SLOW || !is_gap_known || is_between_revisions {
             return;
         }
         let (start, end) = match self.order {
@@ -115,7 +117,7 @@ impl<'a> SparseRows<'a> {
 }
 
 fn read_at(current: &Current<'_>) -> ReadAt {
-    match current.overlay {
+    match current.recent {
         Some(_) => ReadAt::Newest,
         None => ReadAt::Revision(current.revision),
     }

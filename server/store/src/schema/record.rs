@@ -38,6 +38,17 @@ impl Record {
         Self { raw: raw.into() }
     }
 
+    /// Returns the record of a version that was written at `revision`.
+    pub(crate) fn of(kv: &KeyValue, revision: Revision) -> Self {
+        Self::new(&RecordFields {
+            create_revision: kv.create_revision,
+            revision,
+            version: kv.version,
+            lease: kv.lease,
+            value: &kv.value,
+        })
+    }
+
     pub(crate) fn parse(raw: Bytes) -> Result<Self, StoreFailure> {
         if raw.len() < HEADER_BYTES {
             return Err(damaged("record", "too short"));

@@ -11,7 +11,7 @@ use taffrail_proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, InternalRaftRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest,
     RangeRequest, RangeResponse, TxnRequest,
 };
-use taffrail_store::{Applied, Applier, Entry, Options, Position, Store, View};
+use taffrail_store::{Applied, Applier, Entry, Options, Position, Response, Store, View};
 use tempfile::TempDir;
 
 pub fn options() -> Options {
@@ -80,7 +80,13 @@ impl Fixture {
 
     pub fn apply_all(&mut self, requests: &[InternalRaftRequest]) -> Vec<Applied> {
         let entries: Vec<_> = requests.iter().map(|request| self.entry(request)).collect();
-        self.applier.apply(&entries).expect("entries apply")
+        let mut applied = self.applier.apply(&entries).expect("entries apply");
+        for Applied { answer, .. } in &mut applied {
+            if let Ok(Response::UnreadTxn(unread)) = answer {
+                *answer = Ok(Response::Txn(unread.clone().read().expect("ranges are readable")));
+            }
+        }
+        applied
     }
 
     pub fn put(&mut self, key: &str, value: &str) -> Applied {

@@ -56,7 +56,7 @@ impl Writer {
     }
 
     /// Returns the committed state, without pending changes.
-    pub(crate) fn committed(&self) -> &Pinned {
+    pub(crate) fn committed(&self) -> &Arc<Pinned> {
         &self.committed
     }
 
