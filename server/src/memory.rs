@@ -32,6 +32,7 @@ impl MemoryLimit {
             cache_bytes: most.cache_bytes.min(self.bytes / 8),
             recent_records_bytes: most.recent_records_bytes.min(self.bytes / 8),
             memtable_bytes: most.memtable_bytes.min(self.bytes / 16),
+            sort_bytes: (most.sort_bytes as u64).min(self.bytes / 16) as usize,
             ..most
         }
     }

@@ -1,4 +1,4 @@
-//! Streams a snapshot in etcd's file format while it is generated, so that it needs no disk space.
+//! Streams a snapshot in etcd's file format while it is generated, so that it works on a full disk, too.
 
 use std::io;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::metrics::InProgress;
 use crate::{BackupStreamError, Member};
 
-/// Maximum number of concurrent backups; further requests wait. Each takes up to about 200 MB of memory and a thread.
+/// Maximum number of concurrent backups; further requests wait. Each takes up to about 100 MB of memory and a thread.
 pub(crate) const BACKUPS_MAX: usize = 2;
 /// Chunks of 32 KiB that are buffered for the client.
 const CHUNKS_AHEAD_MAX: usize = 8;
@@ -76,7 +76,8 @@ fn send(outgoing: &BackupStream, chunks: &mpsc::Sender<Result<BackupChunk, Backu
         total_bytes = summary.bytes,
         "sending database snapshot to client"
     );
-    let sent = outgoing.send(|chunk| {
+    let is_wanted = || !chunks.is_closed();
+    let sent = outgoing.send_while(is_wanted, |chunk| {
         let taken = chunks.blocking_send(Ok(chunk));
         taken.map_err(|_| io::ErrorKind::BrokenPipe.into())
     });
@@ -93,7 +94,14 @@ fn send(outgoing: &BackupStream, chunks: &mpsc::Sender<Result<BackupChunk, Backu
 /// Forwards chunks until the client disconnects or is too slow.
 async fn relay<T>(mut made: mpsc::Receiver<T>, client: mpsc::Sender<T>, silence_max: Duration) {
     let mut time_left = silence_max;
-    while let Some(chunk) = made.recv().await {
+    loop {
+        // Sorting comes before the first chunk, and must end if the client leaves.
+        let next = tokio::select! {
+            biased;
+            next = made.recv() => next,
+            () = client.closed() => None,
+        };
+        let Some(chunk) = next else { return };
         let started = Instant::now();
         if client.send_timeout(chunk, time_left).await.is_err() {
             return;

@@ -1,69 +1,100 @@
-//! Fills the store of a stopped member with keys, to measure a member that has very many.
+//! Writes a snapshot with very many keys that were created in no order, to measure restores, backups and members.
 //!
-//! `cargo run --release -p taffrail-store --example many_keys DATA_DIR/member/store KEYS`. Each key has 32 bytes and a
-//! value of 256 bytes, of which half can be compressed. What was stored before is deleted.
+//! `cargo run --release -p taffrail-store --example many_keys FILE KEYS [VALUE_BYTES]`. Each key has 32 bytes. Values have
+//! 256 bytes by default, of which half can be compressed. Everything is compacted.
 
-use std::path::Path;
-use std::time::Instant;
+use std::fs::File;
+use std::io::Write;
 
-use bytes::Bytes;
+use prost::Message;
+use taffrail_proto::etcdserverpb::AlarmMember;
 use taffrail_proto::mvccpb::KeyValue;
-use taffrail_store::{LoadMeta, Options, Position, Revision, Store, StoredRevision};
+use taffrail_store::backup::{AuthRecords, BackupFacts, BackupSource, BackupStream};
+use taffrail_store::{Extent, IsWanted, Lease, RangeError, Revision, StoreFailure, StoredRevision};
 
-const VALUE_BYTES: usize = 256;
-/// The next log entry must come after everything that the member has logged so far.
-const LOG_ENTRIES_SKIPPED: u64 = 1_000_000;
+/// Larger than any number of keys, so that its multiples reach each key once.
+const PRIME: i64 = 2_654_435_761;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
-    let (dir, keys) = (args.next().ok_or("no folder")?, args.next().ok_or("no number")?);
-    let (dir, keys): (&Path, i64) = (dir.as_ref(), keys.parse()?);
-    let meta = meta(dir, keys)?;
-    std::fs::remove_dir_all(dir)?;
-    let start = Instant::now();
-    Store::load(
-        dir,
-        &Options::default(),
-        meta,
-        (2..keys + 2).map(|number| Ok(stored(number))),
-    )?;
-    println!("{keys} keys in {:.0} s", start.elapsed().as_secs_f64());
-    Ok(())
+    let mut file = File::create_new(args.next().ok_or("no file")?)?;
+    let source = ManyKeys {
+        keys: args.next().ok_or("no number")?.parse()?,
+        value_bytes: args.next().map_or(Ok(256), |bytes| bytes.parse())?,
+    };
+    let facts = BackupFacts {
+        storage_version: "3.7.0".into(),
+        ..BackupFacts::default()
+    };
+    Ok(BackupStream::new(source, facts)?.send(|chunk| file.write_all(&chunk.bytes))?)
 }
 
-/// Keeps the membership. Everything is compacted.
-fn meta(dir: &Path, keys: i64) -> Result<LoadMeta, Box<dyn std::error::Error>> {
-    let (store, _applier) = Store::open(dir, &Options::default())?;
-    let view = store.view();
-    let Position { term, index } = view.position();
-    Ok(LoadMeta {
-        compacted: keys + 1,
-        revision: keys + 1,
-        position: Position::new(term, index + LOG_ENTRIES_SKIPPED),
-        membership: view.consensus_membership(),
-        ..LoadMeta::default()
-    })
+struct ManyKeys {
+    keys: i64,
+    value_bytes: usize,
 }
 
-fn stored(number: i64) -> StoredRevision {
-    let mut value = vec![0; VALUE_BYTES];
-    let mut random = number as u64;
-    for word in value[..VALUE_BYTES / 2].chunks_exact_mut(8) {
-        random = random
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        word.copy_from_slice(&random.to_be_bytes());
+impl ManyKeys {
+    fn stored(&self, number: i64) -> StoredRevision {
+        let mut value = vec![0; self.value_bytes];
+        let mut random = number as u64;
+        for word in value[..self.value_bytes / 2].chunks_exact_mut(8) {
+            random = random
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
+            word.copy_from_slice(&random.to_be_bytes());
+        }
+        StoredRevision {
+            revision: Revision { main: number, sub: 0 },
+            tombstone: false,
+            kv: KeyValue {
+                key: format!("{:032}", number * PRIME % self.keys).into(),
+                create_revision: number,
+                mod_revision: number,
+                version: 1,
+                value: value.into(),
+                lease: 0,
+            },
+        }
     }
-    StoredRevision {
-        revision: Revision { main: number, sub: 0 },
-        tombstone: false,
-        kv: KeyValue {
-            key: Bytes::from(format!("{number:032}")),
-            create_revision: number,
-            mod_revision: number,
-            version: 1,
-            value: value.into(),
-            lease: 0,
-        },
+
+    fn all(&self) -> impl Iterator<Item = StoredRevision> {
+        (2..=self.revision()).map(|number| self.stored(number))
+    }
+}
+
+impl BackupSource for ManyKeys {
+    fn revision(&self) -> i64 {
+        self.keys + 1
+    }
+    fn compacted(&self) -> i64 {
+        self.revision()
+    }
+    fn records<'a>(
+        &'a self,
+        _: IsWanted<'a>,
+    ) -> Result<impl Iterator<Item = Result<StoredRevision, StoreFailure>>, RangeError> {
+        Ok(self.all().map(Ok))
+    }
+    fn extents<'a>(
+        &'a self,
+        _: IsWanted<'a>,
+    ) -> Result<impl Iterator<Item = Result<Extent, StoreFailure>>, RangeError> {
+        Ok(self.all().map(|stored| {
+            Ok(Extent {
+                revision: stored.revision,
+                tombstone: false,
+                kv_bytes: stored.kv.encoded_len(),
+            })
+        }))
+    }
+    fn leases(&self) -> Result<Vec<Lease>, StoreFailure> {
+        Ok(Vec::new())
+    }
+    fn alarms(&self) -> Vec<AlarmMember> {
+        Vec::new()
+    }
+    fn auth(&self) -> AuthRecords {
+        AuthRecords::default()
     }
 }

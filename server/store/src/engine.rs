@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
-use fjall::config::FilterPolicy;
+use fjall::config::{FilterPolicy, PartitioningPolicy};
 use fjall::{AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 
 use crate::journal::{self, CutJournal};
@@ -17,6 +17,7 @@ use crate::mvcc::EmptySpans;
 use crate::room::{DiskCheck, MergeGate, WaitForRoom};
 use crate::schema::{history, revision};
 use crate::snapshots::{OpenSnapshots, Snapshot};
+use crate::sort::Scratch;
 use crate::state_dir::StateDir;
 use crate::{OpenError, Options, StoreFailure};
 
@@ -41,6 +42,7 @@ pub(crate) struct Engine {
     pub(crate) system: Keyspace,
     pub(crate) memtables: MemtableLimits,
     snapshots: OpenSnapshots,
+    pub(crate) scratch: Scratch,
     pub(crate) empty_spans: EmptySpans,
     /// Limit for rows of `history` that are not written yet.
     pub(crate) unwritten_history_bytes: usize,
@@ -86,7 +88,13 @@ impl Engine {
         let memtable = |bytes: u64| {
             move || {
                 let options = KeyspaceCreateOptions::default().compaction_strategy(merger::worker_strategy());
-                options.max_memtable_size(bytes)
+                // Below the first level, indexes and filters are read through the cache. Undivided, each miss would
+                // read up to a megabyte.
+                let divided = || PartitioningPolicy::new([false, true]);
+                options
+                    .max_memtable_size(bytes)
+                    .index_block_partitioning_policy(divided())
+                    .filter_block_partitioning_policy(divided())
             }
         };
         // Rows of these two are only looked up where they are known to exist, so a filter would be useless.
@@ -112,6 +120,7 @@ impl Engine {
             system,
             memtables,
             snapshots: OpenSnapshots::default(),
+            scratch: Scratch::open(&state_dir.path(), options.sort_bytes)?,
             empty_spans: EmptySpans::default(),
             unwritten_history_bytes: options.unwritten_history_bytes,
             cleaned_bytes: AtomicU64::new(0),
@@ -175,6 +184,15 @@ impl Engine {
     pub(crate) fn check_room(&self, tables_bytes: u64) -> Result<(), StoreFailure> {
         let needed_bytes = self.database.write_buffer_size() + tables_bytes;
         Ok(self.merger.gate.disk()?.check_room(needed_bytes)?)
+    }
+
+    /// Fails with `StorageFull` unless so much is free beyond what writes and merges need.
+    pub(crate) fn check_spare_room(&self, bytes: u64) -> Result<(), StoreFailure> {
+        Ok(self
+            .merger
+            .gate
+            .disk()?
+            .check_spare_room(self.memtables.total_bytes_max(), bytes)?)
     }
 
     /// Like [`Engine::flush`], but fails with `StorageFull` before the engine's workers run out of space.

@@ -28,6 +28,7 @@ pub mod planted;
 mod room;
 mod schema;
 mod snapshots;
+mod sort;
 mod state;
 mod state_dir;
 mod stopped;
@@ -47,7 +48,7 @@ pub use error::{
 pub use journal::CutJournal;
 pub use lease::Lease;
 pub use load::LoadMeta;
-pub use mvcc::{Extent, HashKv, Revision, Revisions, StoredRevision};
+pub use mvcc::{Extent, HashKv, IsWanted, Revision, StoredRevision};
 pub use room::{DiskCheck, DiskRoom};
 pub use stopped::StoppedStore;
 pub use store::{Options, Sizes, Store, WeakStore};

@@ -52,7 +52,7 @@ impl MemtableLimits {
     }
 
     /// All memtables together may be this large: for each keyspace, one that is written to, and one that waits.
-    fn total_bytes_max(&self) -> u64 {
+    pub(crate) fn total_bytes_max(&self) -> u64 {
         2 * self.keyspaces.iter().map(|(_, bytes)| bytes).sum::<u64>()
     }
 

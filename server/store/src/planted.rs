@@ -38,6 +38,8 @@ bugs! {
     TransactionReadsOldBatch,
     /// HashKV includes tombstones below the compaction revision
     HashIncludesCompacted,
+    /// One of the sorted runs of a backup or hash is left out
+    SortedRunLeftOut,
     /// Compaction drops the change at the compaction revision, too
     CompactionDropsDelete,
     /// A restore ignores the requested increase of the revision

@@ -76,6 +76,11 @@ impl DiskSpace {
         Ok(())
     }
 
+    /// Fails with `StorageFull` if the disk would come near [`DiskRoom::Low`] with `bytes` less.
+    pub(crate) fn check_spare_room(self, memtable_bytes: u64, bytes: u64) -> io::Result<()> {
+        self.check_room(2 * (memtable_bytes + self.reserve_bytes()) + MERGE_RESERVE_BYTES_MAX + bytes)
+    }
+
     fn has_room_to_merge(self, tables_bytes: u64) -> bool {
         let reserve_bytes = MERGE_RESERVE_BYTES_MAX.min(self.beside_log_bytes() / MERGE_RESERVE_SHARE);
         self.free_bytes >= reserve_bytes.min(tables_bytes) + self.merge_margin_bytes()
@@ -107,6 +112,8 @@ pub(crate) struct MergeGate {
     pub(crate) tables_bytes: AtomicU64,
     waits: AtomicBool,
     closed: AtomicBool,
+    #[cfg(test)]
+    pub(crate) seems_full: AtomicBool,
 }
 
 impl MergeGate {
@@ -129,10 +136,16 @@ impl MergeGate {
             tables_bytes: AtomicU64::new(0),
             waits: AtomicBool::new(false),
             closed: AtomicBool::new(false),
+            #[cfg(test)]
+            seems_full: AtomicBool::new(false),
         })
     }
 
     pub(crate) fn disk(&self) -> io::Result<DiskSpace> {
+        #[cfg(test)]
+        if self.seems_full.load(Relaxed) {
+            return Ok(tests::disk(1_000, 0));
+        }
         (self.read_disk)()
     }
 
@@ -203,7 +216,7 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    fn disk(total_mib: u64, free_mib: u64) -> DiskSpace {
+    pub(super) fn disk(total_mib: u64, free_mib: u64) -> DiskSpace {
         DiskSpace {
             free_bytes: free_mib * MIB,
             total_bytes: total_mib * MIB,

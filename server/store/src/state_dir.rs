@@ -22,7 +22,9 @@ const INSTALLED: &str = "installed-";
 const INCOMING: &str = "incoming-";
 const PARTIAL: &str = ".partial";
 /// Content of the first state, which shares its folder with all later ones.
-const FIRST: [&str; 3] = ["engine", "keyspaces", "scratch"];
+const FIRST: [&str; 3] = ["engine", "keyspaces", SCRATCH];
+/// The folder of temporary files in each state.
+pub(crate) const SCRATCH: &str = "scratch";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum StateDirKind {
@@ -150,7 +152,7 @@ fn place(name: &str) -> Option<StateDirKind> {
     incoming.or_else(|| installed?.parse().ok().map(StateDirKind::Installed))
 }
 
-fn remove(path: &Path) -> io::Result<()> {
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
     let removed = match fs::symlink_metadata(path) {
         Ok(found) if found.is_dir() => fs::remove_dir_all(path),
         Ok(_) => fs::remove_file(path),

@@ -33,6 +33,8 @@ pub struct Options {
     pub unwritten_history_bytes: usize,
     /// Table files that are kept open, at least ten.
     pub open_tables_max: usize,
+    /// Memory in which a backup, a hash or a restore sorts. More data is sorted on disk.
+    pub sort_bytes: usize,
 }
 
 impl Default for Options {
@@ -43,6 +45,7 @@ impl Default for Options {
             recent_records_bytes: 64 << 20,
             unwritten_history_bytes: 2 << 20,
             open_tables_max: 256,
+            sort_bytes: 64 << 20,
         }
     }
 }
@@ -151,7 +154,7 @@ impl Shared {
     }
 }
 
-fn open_error(dir: &Path, why: StoreFailure) -> OpenError {
+pub(crate) fn open_error(dir: &Path, why: StoreFailure) -> OpenError {
     match why {
         StoreFailure::Damaged(why) => OpenError::Damaged {
             dir: dir.to_path_buf(),

@@ -10,7 +10,7 @@ use taffrail_proto::mvccpb::Event;
 
 use crate::apply::read_txn;
 use crate::auth::{Attached, GrantedAccess, PermissionCheck};
-use crate::mvcc::{self, Current, EventQuery, HashKv, KeptVersions, Revisions, VersionLocations};
+use crate::mvcc::{self, Current, EventQuery, HashKv, KeptVersions, StoredRevision};
 use crate::pinned::Pinned;
 use crate::schema::{attachment, lease};
 use crate::store::Shared;
@@ -257,14 +257,16 @@ impl View {
 
     /// Returns, in revision order and up to `up_to`, everything that etcd's `key` bucket would contain after a
     /// compaction at the floor: for each key alive at the floor its version at that time, tombstones only if they are
-    /// exactly at the floor, and everything above it. Memory is bounded, and nothing is written. Fails if `up_to` is
-    /// below the floor.
-    pub fn revisions(&self, up_to: i64) -> Result<Revisions, RangeError> {
-        self.extents(up_to).map(Revisions::new)
+    /// exactly at the floor, and everything above it. Memory is bounded. Fails if `up_to` is below the floor.
+    pub fn revisions(
+        &self,
+        up_to: i64,
+    ) -> Result<impl Iterator<Item = Result<StoredRevision, StoreFailure>>, RangeError> {
+        Ok(mvcc::revisions(&self.pinned, self.kept(up_to)?, &|| true))
     }
 
-    /// Returns the size of each version in [`Self::revisions`].
-    pub(crate) fn extents(&self, up_to: i64) -> Result<VersionLocations, RangeError> {
+    /// Selects the versions of [`Self::revisions`].
+    pub(crate) fn kept(&self, up_to: i64) -> Result<KeptVersions, RangeError> {
         let floor = self.compacted();
         if up_to < floor {
             return Err(Compacted {
@@ -273,12 +275,11 @@ impl View {
             }
             .into());
         }
-        let kept = KeptVersions {
+        Ok(KeptVersions {
             floor,
             up_to,
             only_current_of_floor: false,
-        };
-        Ok(VersionLocations::new(self.pinned.clone(), kept))
+        })
     }
 
     pub(crate) fn pinned(&self) -> &Pinned {

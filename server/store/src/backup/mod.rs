@@ -14,7 +14,6 @@ mod open;
 mod restore;
 mod source;
 mod status;
-mod survivors;
 mod wal;
 mod write;
 
@@ -23,6 +22,7 @@ mod tests;
 
 pub use bolt::{BoltReadError, BoltWriteError};
 pub use checksum::{BackupChunk, CHECKSUM_BYTES, has_checksum};
+pub(crate) use layout::revision_key;
 pub use member::{EtcdMember, MigrateError, Migrated};
 pub use open::{Backup, OpenBackupError};
 pub use restore::{ClusterStart, RestoreError, RestoreOptions, RestoreSummary, restore};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -13,7 +14,9 @@ use super::bolt::{BoltReadError, BoltReader, Bucket, BucketEntries};
 use super::checksum::{self, Checksum};
 use super::layout::{self, LeaseRecord, parse_revision_key};
 use super::source::AuthRecords;
-use crate::{Lease, Position, StoredRevision};
+use crate::load::Located;
+use crate::schema::damaged;
+use crate::{Lease, Position, StoreFailure, StoredRevision};
 
 /// Why a snapshot file could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -103,7 +106,7 @@ impl Backup {
     }
 
     /// Returns the revision up to which etcd has finished a compaction, -1 if there was none.
-    pub fn compaction_finished(&self) -> Result<i64, OpenBackupError> {
+    fn compaction_finished(&self) -> Result<i64, OpenBackupError> {
         self.revision_in_meta(layout::FINISHED_COMPACTION)
     }
 
@@ -135,10 +138,24 @@ impl Backup {
     pub fn records(
         &self,
     ) -> Result<impl Iterator<Item = Result<StoredRevision, OpenBackupError>> + '_, OpenBackupError> {
-        Ok(self.entries(layout::KEY)?.map(|entry| {
-            let (key, value) = entry?;
-            parse_record(&key, value).ok_or_else(|| malformed(layout::KEY, &key))
+        Ok(self.located_records()?.map(|located| Ok(located?.0)))
+    }
+
+    /// Like [`Self::records`], with the places for [`Self::read_again`].
+    pub(super) fn located_records(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<Located, OpenBackupError>>, OpenBackupError> {
+        let mut entries = self.entries(layout::KEY)?;
+        Ok(std::iter::from_fn(move || {
+            let entry = entries.next()?.map_err(OpenBackupError::from);
+            let record =
+                entry.and_then(|(key, value)| parse_record(&key, value).ok_or_else(|| malformed(layout::KEY, &key)));
+            Some(record.map(|record| (record, entries.place())))
         }))
+    }
+
+    pub(super) fn read_again(&self, place: Range<u64>) -> Result<KeyValue, StoreFailure> {
+        KeyValue::decode(self.reader.read(place)?).map_err(|why| damaged("snapshot", &why.to_string()))
     }
 
     /// Returns the last revision in the history.

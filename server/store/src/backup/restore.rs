@@ -10,9 +10,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::open::{Backup, OpenBackupError};
-use super::survivors::Survivors;
 use crate::planted::{Bug, planted};
-use crate::{LoadMeta, OpenError, Options, Position, Store, StoreFailure, StoredRevision};
+use crate::{LoadMeta, OpenError, Options, Position, StoreFailure};
 
 /// The revision of an empty store.
 const FIRST_REVISION: i64 = 1;
@@ -158,7 +157,7 @@ fn load_beside(backup: &Backup, dir: &Path, meta: LoadMeta) -> Result<RestoreSum
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(RestoreError::Folder(error)),
         _ => {}
     }
-    summary.records = load(backup, &unfinished, meta)?;
+    summary.records = load(backup, &unfinished, &meta)?;
     put_in_place(&unfinished, dir).map_err(RestoreError::Folder)?;
     Ok(summary)
 }
@@ -172,26 +171,22 @@ fn put_in_place(unfinished: &Path, dir: &Path) -> io::Result<()> {
     File::open(parent)?.sync_all()
 }
 
-fn load(backup: &Backup, dir: &Path, meta: LoadMeta) -> Result<u64, RestoreError> {
-    let survivors = Survivors::find(backup, meta.compacted)?;
-    let mut records = 0;
+fn load(backup: &Backup, dir: &Path, meta: &LoadMeta) -> Result<u64, RestoreError> {
     // The loader of the store can only return errors of the store, so an error of the file is remembered here.
     let mut failed = None;
-    let kept = backup.records()?.filter_map(|record| match record {
-        Ok(record) => is_kept(&record, &survivors).then_some(Ok(record)),
+    let records = backup.located_records()?.filter_map(|located| match located {
+        // etcd's tool marks a raised revision with a record that has no key. It contains nothing but its revision.
+        Ok(located) => (!located.0.kv.key.is_empty()).then_some(Ok(located)),
         Err(error) => {
             failed = Some(error);
             Some(Err(StoreFailure::Damaged("snapshot".to_owned())))
         }
     });
-    let loaded = Store::load(dir, &Options::default(), meta, kept.inspect(|_| records += 1));
+    let loaded = crate::load::load(dir, &Options::default(), meta, records, &|place| {
+        backup.read_again(place)
+    });
     match failed {
         Some(error) => Err(error.into()),
-        None => Ok(loaded.map(|()| records)?),
+        None => Ok(loaded?),
     }
-}
-
-/// etcd's tool marks a raised revision with a record that has no key. It contains nothing but its revision.
-fn is_kept(record: &StoredRevision, survivors: &Survivors) -> bool {
-    !record.kv.key.is_empty() && survivors.contains(record)
 }

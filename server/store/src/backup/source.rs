@@ -3,7 +3,7 @@
 use taffrail_proto::authpb::{Role, User};
 use taffrail_proto::etcdserverpb::{AlarmMember, Member};
 
-use crate::mvcc::Extent;
+use crate::mvcc::{self, Extent, IsWanted};
 use crate::{Lease, RangeError, StoreFailure, StoredRevision, View};
 
 /// Everything that a backup reads from the store, at one revision.
@@ -14,9 +14,15 @@ pub trait BackupSource {
     fn compacted(&self) -> i64;
     /// Returns the history in ascending order of revisions: everything above the floor, and the versions that were
     /// current at the floor.
-    fn records(&self) -> Result<impl Iterator<Item = Result<StoredRevision, StoreFailure>>, RangeError>;
+    fn records<'a>(
+        &'a self,
+        is_wanted: IsWanted<'a>,
+    ) -> Result<impl Iterator<Item = Result<StoredRevision, StoreFailure>>, RangeError>;
     /// Returns the size of each record.
-    fn extents(&self) -> Result<impl Iterator<Item = Result<Extent, StoreFailure>>, RangeError>;
+    fn extents<'a>(
+        &'a self,
+        is_wanted: IsWanted<'a>,
+    ) -> Result<impl Iterator<Item = Result<Extent, StoreFailure>>, RangeError>;
     fn leases(&self) -> Result<Vec<Lease>, StoreFailure>;
     fn alarms(&self) -> Vec<AlarmMember>;
     fn auth(&self) -> AuthRecords;
@@ -29,11 +35,17 @@ impl BackupSource for View {
     fn compacted(&self) -> i64 {
         self.compacted()
     }
-    fn records(&self) -> Result<impl Iterator<Item = Result<StoredRevision, StoreFailure>>, RangeError> {
-        self.revisions(self.revision())
+    fn records<'a>(
+        &'a self,
+        is_wanted: IsWanted<'a>,
+    ) -> Result<impl Iterator<Item = Result<StoredRevision, StoreFailure>>, RangeError> {
+        Ok(mvcc::revisions(self.pinned(), self.kept(self.revision())?, is_wanted))
     }
-    fn extents(&self) -> Result<impl Iterator<Item = Result<Extent, StoreFailure>>, RangeError> {
-        self.extents(self.revision())
+    fn extents<'a>(
+        &'a self,
+        is_wanted: IsWanted<'a>,
+    ) -> Result<impl Iterator<Item = Result<Extent, StoreFailure>>, RangeError> {
+        Ok(mvcc::extents(self.pinned(), self.kept(self.revision())?, is_wanted))
     }
     fn leases(&self) -> Result<Vec<Lease>, StoreFailure> {
         self.leases()

@@ -8,7 +8,7 @@ use taffrail_proto::etcdserverpb::Member;
 use taffrail_proto::mvccpb::KeyValue;
 
 use super::*;
-use crate::{Extent, Lease, RangeError, Revision, StoreFailure, StoredRevision};
+use crate::{Extent, IsWanted, Lease, RangeError, Revision, StoreFailure, StoredRevision};
 
 #[derive(Default, Clone)]
 struct Fake {
@@ -29,10 +29,16 @@ impl BackupSource for Fake {
     fn compacted(&self) -> i64 {
         self.compacted
     }
-    fn records(&self) -> Result<impl Iterator<Item = Result<StoredRevision, StoreFailure>>, RangeError> {
+    fn records<'a>(
+        &'a self,
+        _: IsWanted<'a>,
+    ) -> Result<impl Iterator<Item = Result<StoredRevision, StoreFailure>>, RangeError> {
         Ok(self.records.iter().cloned().map(Ok))
     }
-    fn extents(&self) -> Result<impl Iterator<Item = Result<Extent, StoreFailure>>, RangeError> {
+    fn extents<'a>(
+        &'a self,
+        _: IsWanted<'a>,
+    ) -> Result<impl Iterator<Item = Result<Extent, StoreFailure>>, RangeError> {
         Ok(self.records.iter().map(|stored| Ok(extent(stored))))
     }
     fn leases(&self) -> Result<Vec<Lease>, StoreFailure> {
@@ -372,19 +378,16 @@ fn user(name: &'static str, roles: &[&str]) -> User {
 
 #[test]
 fn a_compaction_that_was_only_started_is_finished() {
-    let mut source = sample();
-    source.compacted = -1;
     let survivors_of = |floor| {
-        let saved = save(&source);
-        let backup = Backup::open(saved.path()).unwrap();
-        let survivors = super::survivors::Survivors::find(&backup, floor).unwrap();
-        let left: Vec<_> = source
-            .records
+        let saved = save(&Fake {
+            compacted: floor,
+            ..sample()
+        });
+        let (summary, store, _folder) = restored(saved.path(), RestoreOptions::default()).unwrap();
+        let left: Vec<_> = store.view().revisions(1_999).unwrap().map(Result::unwrap).collect();
+        assert_eq!(summary.records, left.len() as u64);
+        left[..3]
             .iter()
-            .filter(|record| survivors.contains(record))
-            .take(3)
-            .collect();
-        left.iter()
             .map(|record| (record.revision.main, record.tombstone))
             .collect::<Vec<_>>()
     };
@@ -400,4 +403,19 @@ fn restoring_into_an_existing_folder_is_refused() {
     std::fs::write(folder.path().join("something"), "").unwrap();
     let refused = restore(save(&sample()).path(), folder.path(), &RestoreOptions::default(), None);
     assert!(matches!(refused, Err(RestoreError::NotEmpty(_))));
+}
+
+#[test]
+fn large_values_are_restored_from_their_place_in_the_file() {
+    let mut source = sample();
+    let large = |letter: &str| letter.repeat(100_000);
+    source.records.extend([
+        put(2_000, "z", 2_000, 1, &large("a"), 0),
+        put(2_001, "y", 2_001, 1, &large("b"), 7),
+        put(2_002, "z", 2_000, 2, &large("c"), 0),
+    ]);
+    let (_, store, _folder) = restored(save(&source).path(), RestoreOptions::default()).unwrap();
+    let view = store.view();
+    assert!(view.revisions(2_002).unwrap().map(Result::unwrap).eq(source.records));
+    assert!(view.lease_keys(7).unwrap().contains(&"y".into()));
 }

@@ -34,8 +34,8 @@ pub enum BackupError {
 /// A small bucket. Sorted, because bbolt requires its keys in order.
 type SmallBucket = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// A backup whose page layout is known, so that it can be sent from its first byte to its last without a temporary
-/// copy. The source, which must not change, is read twice: once for the layout and once to send it.
+/// A backup whose page layout is known, so that it can be sent from its first byte to its last.
+/// The source, which must not change, is read twice: once for the layout and once to send it.
 pub struct BackupStream<S = View> {
     source: S,
     facts: BackupFacts,
@@ -71,12 +71,21 @@ impl<S: BackupSource> BackupStream<S> {
 
     /// Sends the file in order, then its checksum. Stops at the first error of `send`. Blocks like [`Self::new`].
     pub fn send(&self, send: impl FnMut(BackupChunk) -> io::Result<()>) -> Result<(), BackupError> {
+        self.send_while(|| true, send)
+    }
+
+    /// Like [`Self::send`], but also ends while it sorts if `is_wanted` returns false.
+    pub fn send_while(
+        &self,
+        is_wanted: impl Fn() -> bool,
+        send: impl FnMut(BackupChunk) -> io::Result<()>,
+    ) -> Result<(), BackupError> {
         let mut out = Chunker::new(self.layout.file_bytes(), send);
         write_buckets(
             BoltWriter::new(&mut out, self.layout)?,
             &self.source,
             &self.facts,
-            write_records,
+            |file, source| write_records(file, source, is_wanted),
         )?;
         Ok(out.finish().map_err(BoltWriteError::from)?)
     }
@@ -128,11 +137,11 @@ fn lay_out_records<W: Write>(
 ) -> Result<u64, BackupError> {
     let mut bucket = file.bucket(layout::KEY)?;
     let (mut count, mut reached, mut value) = (0, source.compacted().max(FIRST_REVISION), Vec::new());
-    for extent in source.extents()? {
-        let extent = extent?;
+    for extent in source.extents(&is_wanted)? {
         if !is_wanted() {
             return Err(BackupError::Unwanted);
         }
+        let extent = extent?;
         value.resize(value.len().max(extent.kv_bytes), 0);
         let key = layout::revision_key(extent.revision, extent.tombstone);
         bucket.put(&key, &value[..extent.kv_bytes])?;
@@ -150,10 +159,14 @@ fn lay_out_records<W: Write>(
     }
 }
 
-fn write_records<W: Write>(file: &mut BoltWriter<W>, source: &impl BackupSource) -> Result<(), BackupError> {
+fn write_records<W: Write>(
+    file: &mut BoltWriter<W>,
+    source: &impl BackupSource,
+    is_wanted: impl Fn() -> bool,
+) -> Result<(), BackupError> {
     let mut bucket = file.bucket(layout::KEY)?;
     let mut value = Vec::new();
-    for record in source.records()? {
+    for record in source.records(&is_wanted)? {
         let record = record?;
         value.clear();
         record.kv.encode_raw(&mut value);

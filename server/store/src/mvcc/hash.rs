@@ -1,12 +1,13 @@
 //! Hashes of the logical content. They are the same on every member, whatever cleaning and merging have done so far.
 
-use std::sync::Arc;
-
+use bytes::{Buf, BufMut, Bytes};
 use prost::Message;
 
+use super::by_revision::{ByRevision, Note};
+use super::kept::{Found, KeptVersions};
 use super::past_state::PastState;
-use super::revisions::{KeptVersions, Revisions, VersionLocations};
-use super::{KeyRange, StoredRevision};
+use super::{KeyRange, Revision};
+use crate::backup::revision_key;
 use crate::pinned::Pinned;
 use crate::schema::lease;
 use crate::state::State;
@@ -26,7 +27,7 @@ const BUCKET: &[u8] = b"key";
 /// Computes the same hash as etcd 3.6: CRC-32C over bucket name, revision keys and encoded `KeyValue`s. Versions at the
 /// floor count only if they are current at `revision`, unless no key exists there. A tombstone at the floor never
 /// counts, because older releases dropped it.
-pub(crate) fn hash_kv(pinned: &Arc<Pinned>, revision: i64) -> Result<u32, StoreFailure> {
+pub(crate) fn hash_kv(pinned: &Pinned, revision: i64) -> Result<u32, StoreFailure> {
     let floor = pinned.state.row.floor;
     let only_current_of_floor = keys_at(pinned, revision)? > 0;
     let kept = KeptVersions {
@@ -35,17 +36,47 @@ pub(crate) fn hash_kv(pinned: &Arc<Pinned>, revision: i64) -> Result<u32, StoreF
         only_current_of_floor,
     };
     let mut hash = crc32c::crc32c(BUCKET);
-    let mut value = Vec::new();
-    for stored in Revisions::new(VersionLocations::new(pinned.clone(), kept)) {
-        let stored = stored?;
-        if stored.tombstone && stored.revision.main == floor {
-            continue;
+    let mut zeros = Vec::new();
+    for part in ByRevision::<HashPart>::new(pinned, kept, &|| true) {
+        let part = part?;
+        if !(part.tombstone && part.revision.main == floor) {
+            zeros.resize(zeros.len().max(part.bytes), 0);
+            hash = crc32c::crc32c_append(hash, &zeros[..part.bytes]) ^ part.remainder;
         }
-        value.clear();
-        stored.kv.encode_raw(&mut value);
-        hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, &bucket_key(&stored)), &value);
     }
     Ok(hash)
+}
+
+/// What a version adds to the hash. A CRC is linear: appending bytes is the same as appending as many zeros, and adding
+/// the remainder that these bytes leave in a register of zeros. So only remainders are sorted, not the versions.
+struct HashPart {
+    revision: Revision,
+    tombstone: bool,
+    bytes: usize,
+    remainder: u32,
+}
+
+impl Note for HashPart {
+    fn write(Found { stored, .. }: &Found, _: usize, note: &mut Vec<u8>) {
+        let start = note.len();
+        note.put_slice(&revision_key(stored.revision, stored.tombstone));
+        stored.kv.encode_raw(note);
+        // The library inverts the register before and after.
+        let (bytes, remainder) = (note.len() - start, !crc32c::crc32c_append(!0, &note[start..]));
+        note.truncate(start);
+        note.put_u8(stored.tombstone.into());
+        note.put_u32(bytes as u32);
+        note.put_u32(remainder);
+    }
+
+    fn read(_: &Pinned, revision: Revision, mut note: Bytes) -> Result<Self, StoreFailure> {
+        Ok(Self {
+            revision,
+            tombstone: note.get_u8() != 0,
+            bytes: note.get_u32() as usize,
+            remainder: note.get_u32(),
+        })
+    }
 }
 
 fn keys_at(pinned: &Pinned, revision: i64) -> Result<u64, StoreFailure> {
@@ -55,18 +86,6 @@ fn keys_at(pinned: &Pinned, revision: i64) -> Result<u64, StoreFailure> {
     }
     let current = pinned.current();
     PastState { current, revision }.count(&KeyRange::all(), newest)
-}
-
-/// main (8 bytes), an underscore, sub (8 bytes), and a mark if it is a tombstone.
-fn bucket_key(stored: &StoredRevision) -> Vec<u8> {
-    let mut key = Vec::with_capacity(18);
-    key.extend_from_slice(&stored.revision.main.to_be_bytes());
-    key.push(b'_');
-    key.extend_from_slice(&u64::from(stored.revision.sub).to_be_bytes());
-    if stored.tombstone {
-        key.push(b't');
-    }
-    key
 }
 
 /// Hashes everything that is replicated: versions, leases, alarms, attributes, users and roles, revision and floor.

@@ -5,12 +5,14 @@
 //! in `current`, later in the `log` row of the change that replaced it. Every read below the floor is refused, because
 //! data there may be deleted, or may have reappeared after a crash.
 
+mod by_revision;
 mod counts;
 mod current;
 mod empty_spans;
 mod events;
 mod generation;
 mod hash;
+mod kept;
 mod key_range;
 mod overlay;
 mod paged_states;
@@ -26,22 +28,24 @@ mod write;
 
 use taffrail_proto::mvccpb::KeyValue;
 
+pub use by_revision::IsWanted;
 pub use hash::HashKv;
-pub use revisions::{Extent, Revisions};
+pub use revisions::Extent;
 
-pub(crate) use counts::{ChunkIndex, KeyCounts};
+pub(crate) use counts::{CHUNK_KEYS_MAX, ChunkIndex, KeyCounts};
 pub(crate) use current::Current;
 pub(crate) use empty_spans::EmptySpans;
 pub(crate) use events::{EventQuery, events};
 pub(crate) use generation::Generation;
 pub(crate) use hash::{hash_all, hash_kv};
+pub(crate) use kept::KeptVersions;
 pub(crate) use key_range::KeyRange;
-pub(crate) use overlay::{Overlay, Rows};
+pub(crate) use overlay::{Overlay, Row, Rows};
 pub(crate) use paged_states::PagedStates;
 pub(crate) use range::{check_revision, range, range_in_txn, reads_at_most};
-pub(crate) use revisions::{KeptVersions, VersionLocations};
+pub(crate) use revisions::{extents, revisions};
 pub(crate) use unwritten::unwritten;
-pub(crate) use write::{Change, Loading, Writer, delete_bytes, version_bytes};
+pub(crate) use write::{Change, Writer, delete_bytes, version_bytes};
 
 /// `main` counts the changes that are applied atomically, `sub` the keys changed within one of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -21,6 +21,7 @@ pub fn options() -> Options {
         recent_records_bytes: 64 << 10,
         // About ten rows.
         unwritten_history_bytes: 1000,
+        sort_bytes: 1024,
         ..Options::default()
     }
 }

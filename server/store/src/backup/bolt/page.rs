@@ -16,6 +16,8 @@ pub struct LeafEntry {
     pub flags: u32,
     pub key: Bytes,
     pub value: Bytes,
+    /// Where in the page the value begins.
+    pub value_start: usize,
 }
 
 impl Page {
@@ -54,6 +56,7 @@ impl Page {
             flags: word(0)?,
             key,
             value,
+            value_start: key_end,
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use bytes::Bytes;
@@ -82,8 +83,15 @@ impl BoltReader {
         Ok(BucketEntries {
             walk,
             last_key: None,
+            last_value: None,
             failed: false,
         })
+    }
+
+    pub fn read(&self, place: Range<u64>) -> io::Result<Bytes> {
+        let mut bytes = vec![0; (place.end - place.start) as usize];
+        self.file.read_exact_at(&mut bytes, place.start)?;
+        Ok(bytes.into())
     }
 
     /// Returns the page with its overflow, and the number of pages it takes.
@@ -100,9 +108,8 @@ impl BoltReader {
         if header.id != id || pages > self.meta.high_water - id {
             return Err(damaged("its header is wrong"));
         }
-        let mut bytes = vec![0; (pages * page_bytes) as usize];
-        self.file.read_exact_at(&mut bytes, id * page_bytes)?;
-        let page = Page::parse(bytes.into()).ok_or_else(|| damaged("it is neither a branch nor a leaf"))?;
+        let bytes = self.read(id * page_bytes..(id + pages) * page_bytes)?;
+        let page = Page::parse(bytes).ok_or_else(|| damaged("it is neither a branch nor a leaf"))?;
         Ok((page, pages))
     }
 }
@@ -218,6 +225,7 @@ impl<'a> LeafWalk<'a> {
 pub struct BucketEntries<'a> {
     walk: LeafWalk<'a>,
     last_key: Option<Bytes>,
+    last_value: Option<Range<u64>>,
     failed: bool,
 }
 
@@ -226,6 +234,11 @@ impl BucketEntries<'_> {
     pub fn into_last(mut self) -> Result<Option<(Bytes, Bytes)>, BoltReadError> {
         self.walk.skip_to_last()?;
         self.step()
+    }
+
+    /// Returns where in the file the value is that was returned last. None in an inline bucket.
+    pub fn place(&self) -> Option<Range<u64>> {
+        self.last_value.clone()
     }
 
     fn step(&mut self) -> Result<Option<(Bytes, Bytes)>, BoltReadError> {
@@ -239,6 +252,8 @@ impl BucketEntries<'_> {
             return Err(damaged(page, "its keys are not in order"));
         }
         self.last_key = Some(entry.key.clone());
+        let start = page * u64::from(self.walk.reader.meta.page_bytes) + entry.value_start as u64;
+        self.last_value = (page != 0).then(|| start..start + entry.value.len() as u64);
         Ok(Some((entry.key, entry.value)))
     }
 }

@@ -20,7 +20,7 @@ use crate::state::State;
 use crate::store::Shared;
 use commit::Pending;
 
-pub(crate) use versions::{Loading, delete_bytes, version_bytes};
+pub(crate) use versions::{delete_bytes, version_bytes};
 
 pub(crate) struct Writer {
     shared: Arc<Shared>,
@@ -92,10 +92,6 @@ impl Writer {
 
     pub(crate) fn record(&self, key: &[u8]) -> Result<Option<Record>, StoreFailure> {
         self.current().get(key)
-    }
-
-    pub(crate) fn pending_rows(&self) -> usize {
-        self.pending.current.len()
     }
 }
 

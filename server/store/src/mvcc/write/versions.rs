@@ -15,13 +15,6 @@ use crate::schema::{attachment, damaged};
 /// Logical bytes of a stored version besides its key and record: its row in the log.
 const VERSION_OVERHEAD_BYTES: u64 = 32;
 
-/// How a version from a snapshot is loaded.
-pub(crate) struct Loading {
-    pub(crate) below_floor: bool,
-    /// The lease that the key is attached to. 0 if there is none, or if it does not exist.
-    pub(crate) attached_to: i64,
-}
-
 impl Writer {
     /// Writes a new version that replaces `previous`, which must be the key's newest.
     pub(crate) fn put(
@@ -63,45 +56,13 @@ impl Writer {
     ) -> Result<(), StoreFailure> {
         let lease = record.lease();
         self.replace(revision, ChangeKind::Put, record.value_len() as u32, key, previous)?;
-        self.store(key, record, previous, lease)
-    }
-
-    /// Stores a version as it is. The first version of a key below the floor gets no log row, because no event below
-    /// the floor can be read.
-    pub(crate) fn load_version(
-        &mut self,
-        key: &Bytes,
-        record: Record,
-        previous: Option<&Record>,
-        loading: &Loading,
-    ) -> Result<(), StoreFailure> {
-        if previous.is_some() || !loading.below_floor {
-            self.replace(
-                record.revision(),
-                ChangeKind::Put,
-                record.value_len() as u32,
-                key,
-                previous,
-            )?;
-        }
-        self.store(key, record, previous, loading.attached_to)
-    }
-
-    fn store(
-        &mut self,
-        key: &Bytes,
-        record: Record,
-        previous: Option<&Record>,
-        lease: i64,
-    ) -> Result<(), StoreFailure> {
-        let created = record.mod_revision();
         self.pending.state.row.current_bytes += version_bytes(key, &record);
         self.pending.current.insert(key.clone(), Some(record.raw().clone()));
         self.recent.insert(key, record);
         self.attach(key, previous.map_or(0, Record::lease), lease);
         match previous {
             Some(_) => Ok(()),
-            None => self.key_added(key, created),
+            None => self.key_added(key, revision.main),
         }
     }
 
@@ -110,7 +71,11 @@ impl Writer {
         let revision = change.next();
         // Copied, because both may be slices of the engine's block, which the event would keep in memory.
         let (key, previous) = (Bytes::copy_from_slice(key), previous.copied());
-        self.delete_at(revision, &key, Some(&previous))?;
+        self.replace(revision, ChangeKind::Delete, 0, &key, Some(&previous))?;
+        self.pending.current.insert(key.clone(), None);
+        self.recent.remove(&key);
+        self.attach(&key, previous.lease(), 0);
+        self.key_removed(&key, revision.main);
         change.events.push(Event {
             r#type: EventType::Delete as i32,
             kv: Some(KeyValue {
@@ -120,23 +85,6 @@ impl Writer {
             }),
             prev_kv: Some(previous.key_value(key)),
         });
-        Ok(())
-    }
-
-    /// Stores a tombstone and updates everything that depends on it.
-    pub(crate) fn delete_at(
-        &mut self,
-        revision: Revision,
-        key: &Bytes,
-        previous: Option<&Record>,
-    ) -> Result<(), StoreFailure> {
-        self.replace(revision, ChangeKind::Delete, 0, key, previous)?;
-        self.pending.current.insert(key.clone(), None);
-        self.recent.remove(key);
-        if let Some(previous) = previous {
-            self.attach(key, previous.lease(), 0);
-            self.key_removed(key, revision.main);
-        }
         Ok(())
     }
 
