@@ -373,7 +373,7 @@ async fn a_finished_switch_stays() {
     let (first, client) = serve().await;
     client.put(put("k", "first")).await;
 
-    old.disarm(AlarmType::Corrupt, FENCE).await;
+    disarm(&old).await;
     let (second, client) = serve().await;
     client.put(put("k", "second")).await;
     assert_eq!(new.text("k").await.unwrap(), "second");
@@ -439,4 +439,129 @@ async fn clusters_that_do_not_fit_are_refused() {
     );
     old.put(put("k", "v")).await;
     assert_eq!(old.range(get("k")).await.count, 1);
+}
+
+/// Does what `etcdctl alarm disarm` does.
+async fn disarm(cluster: &Client) {
+    for alarm in cluster.alarms().await {
+        cluster.disarm(AlarmType::Corrupt, alarm.member_id).await;
+    }
+}
+
+impl Clusters {
+    /// Starts an adoption with a port, and waits until it logs this text.
+    async fn port(&self, flag: &str, logged: &str) -> (Helper, Client) {
+        let address = format!("127.0.0.1:{}", ports::free());
+        let adopt = self.adopt(&[flag, &format!("--listen-addr={address}")]);
+        adopt.until_logged(logged).await;
+        (adopt, Client::new(address))
+    }
+}
+
+const LEVEL: &str = "the new cluster is level";
+const NOT_OWNER: &str = "another `taffrail adopt` copies";
+const UNCONFIRMED: &str = "--switch-file=/dev/null";
+
+#[tokio::test]
+async fn clients_go_on_at_two_ports_and_read_what_the_other_one_wrote() {
+    for programs in programs() {
+        let clusters = clusters(&programs).await;
+        clusters.old.put(put("counter", "0")).await;
+        let switch = tempfile::NamedTempFile::new().unwrap();
+        let (owner, first) = clusters
+            .port(&format!("--switch-file={}", switch.path().display()), LEVEL)
+            .await;
+        let (_other, second) = clusters.port(UNCONFIRMED, NOT_OWNER).await;
+        std::fs::write(&switch, "now").unwrap();
+        let across = async {
+            for number in 0.. {
+                first.put(put("across", number.to_string())).await;
+                assert_eq!(second.text("across").await.unwrap(), number.to_string());
+            }
+        };
+        tokio::select! {
+            writes = count_up(&second, &owner) => assert_eq!(clusters.new.text("counter").await.unwrap(), writes.to_string()),
+            () = across => unreachable!(),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_paused_owner_is_replaced_and_never_reads_the_old_cluster_again() {
+    let clusters = clusters(&programs()[0]).await;
+    let (mut owner, first) = clusters.port(UNCONFIRMED, LEVEL).await;
+    let (other, second) = clusters.port("--switch", NOT_OWNER).await;
+    first.put(put("k", "before")).await;
+    owner.pause();
+    other.until_logged(SWITCHED).await;
+    second.put(put("k", "after")).await;
+    let (read, ()) = tokio::join!(first.text("k"), async { owner.resume() });
+    assert_eq!(read.unwrap(), "after");
+    owner.until_logged("the new cluster has taken over").await;
+    assert_refusals! { clusters.old.kv().put(put("k", "v")) => DataLoss, FENCED; }
+}
+
+#[tokio::test]
+async fn an_abandoned_adoption_leaves_no_trace_and_never_switches() {
+    let clusters = clusters(&programs()[0]).await;
+    let (adopt, client) = clusters.port(UNCONFIRMED, LEVEL).await;
+    clusters.old.raise(AlarmType::Corrupt, FENCE).await;
+    clusters.adopt(&["--abandon"]).exit().await.success();
+    adopt.until_logged("the adoption was abandoned").await;
+    assert_eq!(clusters.adopt(&["--switch"]).exit().await.code, Some(1));
+    client.put(put("k", "stays")).await;
+    assert_eq!(clusters.old.text("k").await.unwrap(), "stays");
+    assert_eq!(
+        (clusters.old.alarms().await, clusters.old.lease_ids().await),
+        (vec![], vec![1, 2])
+    );
+}
+
+#[tokio::test]
+async fn a_switch_cannot_be_abandoned_and_later_writes_to_the_old_cluster_are_reported() {
+    let clusters = clusters(&programs()[0]).await;
+    clusters.adopt(&["--switch"]).exit().await.success();
+    disarm(&clusters.old).await;
+    for cluster in [&clusters.old, &clusters.new, &clusters.new] {
+        cluster.put(put("k", "v")).await;
+    }
+    for (flag, text) in [
+        ("--abandon", "the switch is complete"),
+        ("--switch", "has accepted writes after the switch"),
+    ] {
+        let exit = clusters.adopt(&[flag]).exit().await;
+        assert!(exit.code == Some(1) && exit.log.contains(text), "{exit:?}");
+    }
+    assert_refusals! { clusters.old.kv().put(put("k", "v")) => DataLoss, FENCED; }
+}
+
+/// The snapshot of an adopted cluster contains the record of its own switch.
+#[tokio::test]
+async fn the_way_back_waits_for_its_own_confirmation() {
+    let there = clusters(&programs()[0]).await;
+    there.adopt(&["--switch"]).exit().await.success();
+    let back = Clusters {
+        new: restored(&programs()[0], &there.new).await,
+        old: there.new,
+    };
+    let (_adopt, client) = back.port(UNCONFIRMED, LEVEL).await;
+    client.put(put("k", "not yet")).await;
+    assert_eq!(back.old.text("k").await.unwrap(), "not yet");
+}
+
+#[tokio::test]
+async fn leases_that_are_granted_again_and_deletions_larger_than_a_request_are_copied() {
+    let clusters = clusters(&programs()[0]).await;
+    let Clusters { old, new } = &clusters;
+    old.revoke(1).await;
+    old.grant(grant(3_000, 1)).await;
+    old.put(put("again", "v").with(|put| put.lease = 1)).await;
+    for part in 0..30 {
+        let puts = (0..100).map(|number| op_put(format!("long/{part}/{number:01000}"), ""));
+        old.txn(txn(vec![], puts.collect(), vec![])).await;
+    }
+    old.delete(delete_range("long/", "long0")).await;
+    clusters.adopt(&["--switch"]).exit().await.success();
+    assert_eq!(new.time_to_live(1).await.granted_ttl, 3_000);
+    assert_eq!(new.range(everything()).await.kvs, old.range(everything()).await.kvs);
 }

@@ -175,6 +175,11 @@ impl Alarm {
     /// refuse writes (server/src/adopt/cluster.rs).
     pub const TAKEN_OVER: u64 = u64::from_be_bytes(*b"taffrail");
 
+    /// Returns whether `taffrail adopt` has raised this. Each of its attempts has other last three bytes.
+    pub fn is_of_adoption(&self) -> bool {
+        self.member_id >> 24 == Self::TAKEN_OVER >> 24
+    }
+
     /// Returns whether etcd found that data differ between members but could not tell which member is wrong.
     pub fn is_unattributed(&self) -> bool {
         self.kind == AlarmKind::Corrupt && self.member_id == 0

@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Error, Result, anyhow, ensure};
+use anyhow::{Error, Result, anyhow, ensure};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
+use super::Clusters;
 use super::cluster::Cluster;
 use super::confirmation::Confirmation;
 use super::copy::copy;
 use super::leases::Leases;
+use super::owner::Ownership;
+use super::port::CHECK_HOLDS;
 use super::progress::{Phase, SharedProgress};
+use super::switch::{Attempt, Remote, Verdict};
 use crate::changes::{ChangeWatch, Revision, WatchError};
 use crate::etcd_client::RETRY_PAUSE;
 use crate::proxy::MovableProxy;
@@ -24,21 +28,14 @@ const LEVEL_REVISIONS: i64 = 100;
 /// How long calls may keep others waiting while clients are slowed down.
 const OPEN_CALLS_MAX: Duration = Duration::from_secs(2);
 const SWITCH_RETRY_PAUSE: Duration = Duration::from_secs(10);
-/// Both clusters may compact their history between two hashes.
-const HASH_ATTEMPTS: usize = 5;
 /// Messages of the watch that wait to be copied.
 const QUEUE_MESSAGES_MAX: usize = 64;
 /// The same while clients have to wait for the copies.
 const HELD_MESSAGES_MAX: usize = 16;
 
-#[derive(Clone)]
-pub struct Clusters {
-    pub old: Cluster,
-    pub new: Cluster,
-}
-
-pub struct Adoption {
-    clusters: Clusters,
+pub struct Adoption<'a> {
+    clusters: &'a Clusters,
+    ownership: &'a Ownership,
     leases: Leases,
     changes: mpsc::Receiver<Result<Vec<Revision>>>,
     /// The last revision that the new cluster has.
@@ -59,95 +56,13 @@ struct Report {
     copied: i64,
 }
 
-impl Clusters {
-    /// Returns whether an earlier switch is complete: the new cluster alone knows it. Undoes one that was interrupted.
-    pub async fn were_switched(&self) -> Result<bool> {
-        let is_fenced = self.old.is_fenced().await;
-        if self.new.is_adopted().await? {
-            return self.confirm_switch(is_fenced).await;
-        }
-        if is_fenced? {
-            tracing::warn!("an earlier switch was interrupted, the old cluster accepts writes again");
-            self.old.lift_fence().await?;
-        }
-        Ok(false)
-    }
-
-    /// The old cluster cannot undo a switch, unless it alone has later changes: then its clients have gone back to it, or
-    /// the mark of an attempt that was undone has arrived late.
-    async fn confirm_switch(&self, is_fenced: Result<bool>) -> Result<bool> {
-        let is_fenced = match is_fenced {
-            Ok(is_fenced) => is_fenced,
-            Err(error) => {
-                let error = format!("{error:#}");
-                tracing::info!(
-                    error,
-                    "the new cluster took over before, and the old one is not needed any more"
-                );
-                return Ok(true);
-            }
-        };
-        let (last, last_of_old) = (self.new.revision().await?, self.old.revision().await?);
-        if last < last_of_old {
-            self.compare(last).await.context(
-                "both clusters have accepted writes since the switch: decide whose changes are to be lost, and stop the \
-                 other one",
-            )?;
-            self.new.unmark_adopted().await?;
-            self.old.lift_fence().await?;
-            return Ok(false);
-        }
-        if !is_fenced {
-            tracing::warn!(
-                "the alarm of the old cluster was disarmed after the switch, so it refuses writes again; what it has accepted \
-                 in the meantime is not in the new cluster"
-            );
-            self.old.fence().await?;
-        }
-        Ok(true)
-    }
-
-    /// Compares all keys and their history up to a revision, and users.
-    async fn compare(&self, revision: i64) -> Result<()> {
-        ensure!(
-            self.old.auth().await? == self.new.auth().await?,
-            "users, roles or passwords of the old cluster have changed since the snapshot: create the new cluster again \
-             from a new one"
-        );
-        for _ in 0..HASH_ATTEMPTS {
-            let expected = self.old.hash(revision).await?;
-            let mut found = self.new.hash(revision).await?;
-            // The hash depends on it, and a watch does not report compactions.
-            if found.compact_revision < expected.compact_revision {
-                self.new.compact(expected.compact_revision).await?;
-                found = self.new.hash(revision).await?;
-            }
-            if found == expected {
-                return Ok(());
-            }
-            ensure!(found.compact_revision != expected.compact_revision, differ_at(revision));
-        }
-        // At the revision of its last compaction, etcd returns a hash of what was there before.
-        self.compare_keys(revision).await
-    }
-
-    async fn compare_keys(&self, revision: i64) -> Result<()> {
-        let mut first = b"\0".to_vec();
-        loop {
-            let page = self.old.page(&first, revision).await?;
-            ensure!(page == self.new.page(&first, revision).await?, differ_at(revision));
-            let Some(last) = page.last() else { return Ok(()) };
-            first = [&last.key[..], b"\0"].concat();
-        }
-    }
-}
-
-impl Adoption {
+impl<'a> Adoption<'a> {
     /// Checks that the new cluster was created from a snapshot of the old one.
-    pub async fn begin(clusters: Clusters, progress: SharedProgress) -> Result<Self> {
-        let Clusters { old, new } = &clusters;
+    pub async fn begin(clusters: &'a Clusters, ownership: &'a Ownership, progress: SharedProgress) -> Result<Self> {
+        let Clusters { old, new, .. } = clusters;
         // No lease may expire while the data is compared.
-        let mut leases = Leases::read(new).await?;
+        let leases = Leases::read(new).await?;
+        old.check_alarms().await?;
         let (copied, last) = (new.revision().await?, old.revision().await?);
         ensure!(
             copied <= last,
@@ -160,10 +75,7 @@ impl Adoption {
             "comparing the data of both clusters"
         );
         let started = Instant::now();
-        tokio::select! {
-            compared = clusters.compare(copied) => compared?,
-            failed = leases.keep_alive(new) => match failed? {},
-        }
+        clusters.compare(copied).await?;
         let comparison = started.elapsed();
         {
             let mut progress = progress.lock();
@@ -183,6 +95,7 @@ impl Adoption {
             },
             progress,
             clusters,
+            ownership,
         })
     }
 
@@ -213,7 +126,13 @@ impl Adoption {
                         }
                     }
                 }
-                () = confirmation.given(), if !is_confirmed => is_confirmed = true,
+                () = confirmation.given(), if !is_confirmed => {
+                    is_confirmed = true;
+                    // With many leases, this takes too long for the pause of the switch.
+                    if let Err(error) = self.leases.compare_all(&self.clusters.old).await {
+                        tracing::warn!(error = format!("{error:#}"), "cannot compare the TTLs of leases");
+                    }
+                }
                 _ = check.tick() => {
                     let before = std::mem::replace(&mut behind, self.check().await?.unwrap_or(i64::MAX));
                     let is_level = behind <= LEVEL_REVISIONS;
@@ -245,26 +164,35 @@ impl Adoption {
     }
 
     async fn copy(&mut self, revisions: &[Revision]) -> Result<()> {
-        let Clusters { old, new } = &self.clusters;
-        self.leases
-            .ensure(revisions.iter().flat_map(Revision::leases), old, new)
+        let Clusters { old, new, .. } = self.clusters;
+        let mut changed = self
+            .leases
+            .ensure(revisions.iter().flat_map(Revision::leases), old)
             .await?;
-        let copied = tokio::select! {
-            copied = copy(new, revisions, &mut self.copied) => copied,
-            failed = self.leases.keep_alive(new) => match failed? {},
-        };
-        if copied.is_err() {
-            // An expired lease has deleted its keys, at a revision of its own.
-            self.leases.renew_all(new).await?;
+        // A lease can be granted anew only between the deletion of its old keys and its first new one.
+        let step = if changed.is_empty() { revisions.len().max(1) } else { 1 };
+        for part in revisions.chunks(step) {
+            self.leases
+                .grant_anew(part.iter().flat_map(Revision::leases), &mut changed)
+                .await?;
+            if let Err(error) = copy(new, part, &mut self.copied).await {
+                // An expired lease has deleted its keys, at a revision of its own.
+                self.leases.renew_all().await?;
+                return Err(error);
+            }
         }
-        copied
+        Ok(())
     }
 
-    /// Looks after the leases. Returns how many revisions are missing, or None if the old cluster does not answer.
+    /// Looks after leases and fences. Returns how many revisions are missing, or None if the old cluster does not answer.
     async fn check(&mut self) -> Result<Option<i64>> {
-        let Clusters { old, new } = &self.clusters;
-        self.leases.renew_due(new).await?;
-        let last = match old.revision().await {
+        self.leases.check()?;
+        let last = async {
+            // The fence of an attempt that was undone may arrive late.
+            self.clusters.settle().await?;
+            self.clusters.old.revision().await
+        };
+        let last = match last.await {
             Ok(last) => last,
             Err(error) => {
                 tracing::warn!(error = format!("{error:#}"), "will try again");
@@ -283,7 +211,7 @@ impl Adoption {
         let per_second = (self.copied - self.reported.copied) as f64 / seconds;
         let behind = last - self.copied;
         let seconds_left = (per_second > 0.0).then(|| (behind as f64 / per_second).ceil() as i64);
-        let keys = self.clusters.new.keys().await.ok();
+        let keys = self.clusters.new.keys(b"\0", b"\0").await.ok();
         let progress = {
             let mut progress = self.progress.lock();
             progress.keys = keys.unwrap_or(progress.keys);
@@ -307,9 +235,9 @@ impl Adoption {
 
     /// Revokes the leases that the old cluster has revoked, once the deletion of their keys is copied.
     async fn revoke_leases(&mut self) -> Result<()> {
-        let Clusters { old, new } = &self.clusters;
+        let old = &self.clusters.old;
         match self.revoked.take() {
-            Some((revision, ids)) if revision <= self.copied => self.leases.revoke(ids, new, self.copied).await?,
+            Some((revision, ids)) if revision <= self.copied => drop(self.leases.revoke(ids).await?),
             None => {
                 if let Ok(ids) = self.leases.revoked(old).await {
                     // Their keys were deleted at this revision, at the latest.
@@ -324,13 +252,6 @@ impl Adoption {
     /// Moves the clients. Returns false if that takes too long, and fails if the clusters differ. In both cases, the old
     /// cluster goes on.
     pub async fn switch(&mut self, proxy: Option<&MovableProxy>, max_pause: Duration) -> Result<bool> {
-        if self.clusters.new.is_adopted().await? && self.clusters.were_switched().await? {
-            tracing::info!("another `taffrail adopt` has switched to the new cluster");
-            if let Some(proxy) = proxy {
-                proxy.move_to(&self.clusters.new.client);
-            }
-            return Ok(true);
-        }
         let started = Instant::now();
         self.not_before = started + SWITCH_RETRY_PAUSE;
         let held = match proxy {
@@ -343,17 +264,15 @@ impl Adoption {
             },
             None => None,
         };
-        let finished = timeout(max_pause, self.finish(max_pause)).await;
-        if !matches!(finished, Ok(Ok(()))) {
-            self.resume_old().await;
+        let attempt = Attempt::random();
+        let finish = self.ownership.during(self.finish(attempt, max_pause));
+        let finished = timeout(max_pause + CHECK_HOLDS, finish).await.ok().flatten();
+        if !matches!(finished, Some(Ok(()))) || self.propose(attempt).await == Verdict::Abandoned {
+            self.resume_old(attempt).await;
             drop(held);
             tracing::warn!(pause_ms = started.elapsed().as_millis(), "the switch was undone");
-            if let Ok(Err(error)) = finished {
-                return Err(error);
-            }
-            return Ok(false);
+            return finished.transpose().map(|_| false);
         }
-        self.mark_switched().await;
         if let Some(proxy) = proxy {
             proxy.move_to(&self.clusters.new.client);
         }
@@ -366,64 +285,65 @@ impl Adoption {
         Ok(true)
     }
 
-    async fn finish(&mut self, max_pause: Duration) -> Result<()> {
-        self.clusters.old.fence().await?;
+    async fn finish(&mut self, attempt: Attempt, max_pause: Duration) -> Result<()> {
+        self.clusters.begin(attempt).await?;
+        let fenced_at = Instant::now();
         let last = self.clusters.old.revision().await?;
         while self.copied < last {
             let changes = next_batch(&mut self.changes, QUEUE_MESSAGES_MAX).await?;
             self.copy(&changes).await?;
         }
-        let Clusters { old, new } = &self.clusters;
+        let Clusters { old, new, .. } = self.clusters;
         let revoked = self.leases.revoked(old).await?;
-        self.leases.revoke(revoked, new, last).await?;
-        self.leases.grant_missing(old, new).await?;
-        self.leases.renew_all(new).await?;
+        ensure!(
+            self.leases.revoke(revoked).await?,
+            "the new cluster still has keys of a lease that the old one has revoked"
+        );
+        self.leases.grant_missing(old).await?;
+        if self.comparison < max_pause / 4 {
+            self.clusters.compare(last).await?;
+        }
+        // Until then, the ports of other processes may let reads through to the old cluster.
+        sleep_until(fenced_at + CHECK_HOLDS).await;
+        self.leases.renew_all().await?;
         ensure!(
             new.revision().await? == last,
             "the new cluster has changes that the old one does not have: let nobody use it"
         );
-        if self.comparison < max_pause / 4 {
-            self.clusters.compare(last).await?;
-        }
+        old.check_alarms().await?;
         ensure!(
-            old.is_fenced().await? && old.revision().await? == last,
+            self.clusters.is_fenced_by(attempt).await? && old.revision().await? == last,
             "the old cluster accepts writes again: do not disarm its alarm during the switch"
         );
         Ok(())
     }
 
-    /// From the first attempt on there is no way back, because the mark may exist although its answer was lost.
-    async fn mark_switched(&self) {
-        while let Err(error) = self.clusters.new.mark_adopted().await {
-            tracing::error!(
-                error = format!("{error:#}"),
-                "clients wait until the new cluster has recorded the switch, will try again"
-            );
+    /// From the first call on, only the new cluster can tell the outcome, because an answer may have been lost.
+    async fn propose(&self, attempt: Attempt) -> Verdict {
+        loop {
+            match self.clusters.end(attempt, Verdict::switched_at(self.copied)).await {
+                Ok(verdict) => return verdict,
+                Err(error) => tracing::error!(
+                    error = format!("{error:#}"),
+                    "clients wait until the new cluster has recorded the switch, will try again"
+                ),
+            }
             sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// Lets the old cluster accept writes again, however long it takes to reach it. Another `taffrail adopt` may have
-    /// completed the switch in the meantime.
-    async fn resume_old(&self) {
-        if self.clusters.new.is_adopted().await.unwrap_or(false) {
-            return;
-        }
-        while let Err(error) = self.clusters.old.lift_fence().await {
+    /// Lets the old cluster accept writes again, however long it takes to reach it.
+    async fn resume_old(&self, attempt: Attempt) {
+        while let Err(error) = self.clusters.undo(attempt).await {
             tracing::error!(
                 error = format!("{error:#}"),
-                "the old cluster refuses writes until this works, will try again; `etcdctl alarm disarm` does the same"
+                "the old cluster refuses writes until this works, will try again; `taffrail adopt --abandon` does the same"
             );
+            // Another process may reach it.
+            self.ownership.let_expire();
             sleep(RETRY_PAUSE).await;
         }
     }
-}
-
-fn differ_at(revision: i64) -> String {
-    format!(
-        "the data of the clusters differs at revision {revision}: create the new cluster again from a snapshot of the old \
-         one, without another revision, and let nobody use it"
-    )
 }
 
 fn receive(mut watch: ChangeWatch, old: &Cluster) -> mpsc::Receiver<Result<Vec<Revision>>> {

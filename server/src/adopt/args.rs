@@ -59,6 +59,10 @@ pub struct AdoptArgs {
     /// Switch as soon as this file has any content, instead of waiting for Enter
     #[arg(long, value_name = "FILE", conflicts_with = "switch")]
     pub switch_file: Option<PathBuf>,
+    /// Give the adoption up, unless the switch is complete: the old cluster accepts writes, and no `taffrail adopt`
+    /// switches to this new cluster any more
+    #[arg(long, conflicts_with_all = ["switch", "switch_file", "listen_addr"])]
+    pub abandon: bool,
     /// Address for HTTP requests without TLS: /status reports the progress as JSON, /health and /metrics are those of the
     /// cluster that clients use
     #[arg(long, value_name = "HOST:PORT", requires = "listen_addr")]
@@ -93,6 +97,13 @@ pub struct AdoptArgs {
 }
 
 impl AdoptArgs {
+    /// Returns a text that is the same each time this command is started again.
+    pub fn name(&self) -> String {
+        [&self.from, &self.to]
+            .map(|endpoints| endpoints.iter().min().map_or("", String::as_str))
+            .join(" ")
+    }
+
     pub fn old_cluster(&self) -> Result<Arc<EtcdClient>> {
         let pair = key_pair(&self.from_cert, &self.from_key)?;
         client(

@@ -15,16 +15,11 @@ use taffrail_proto::mvccpb::KeyValue;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Response, Status};
 
+use super::switch::{Remote, is_reserved};
 use crate::etcd_client::{AuthenticatedChannel, EtcdClient, RETRY_PAUSE, is_temporary};
 
-/// "taffrail" in ASCII. As the member of an alarm, it distinguishes the fence from an alarm about real damage.
-const FENCE_MEMBER: u64 = u64::from_be_bytes(*b"taffrail");
-/// This lease exists on the new cluster once clients use it.
-const ADOPTED_LEASE: i64 = FENCE_MEMBER as i64;
 const PAGE_KEYS: i64 = 500;
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// The longest TTL that etcd allows.
-const LEASE_TTL_MAX_S: i64 = 9_000_000_000;
 
 /// The old or the new cluster.
 #[derive(Clone)]
@@ -69,13 +64,6 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the current revision, confirmed by a quorum.
-    pub async fn revision(&self) -> Result<i64> {
-        let answer = self.linearizable_read().await;
-        let answer = answer.map_err(|status| self.cannot("read", &status))?;
-        Ok(answer.header.context("a response has a header")?.revision)
-    }
-
     async fn linearizable_read(&self) -> Result<pb::RangeResponse, Status> {
         let request = pb::RangeRequest {
             key: b"\0".to_vec().into(),
@@ -89,13 +77,12 @@ impl Cluster {
         self.client.request(call).await
     }
 
-    /// Returns the number of keys.
-    pub async fn keys(&self) -> Result<i64> {
+    /// Returns the number of keys in a range.
+    pub async fn keys(&self, first: &[u8], end: &[u8]) -> Result<i64> {
         let call = |channel| {
             let request = pb::RangeRequest {
                 count_only: true,
-                serializable: true,
-                ..pb::RangeRequest::new(b"\0".to_vec(), vec![0])
+                ..pb::RangeRequest::new(first.to_vec(), end.to_vec())
             };
             async move { KvClient::new(channel).range(request).await }
         };
@@ -149,37 +136,25 @@ impl Cluster {
         let call = |channel| async move { LeaseClient::new(channel).lease_leases(pb::LeaseLeasesRequest {}).await };
         let leases = self.call("list its leases", call).await?.leases;
         let leases = leases.into_iter().map(|lease| lease.id);
-        Ok(leases.filter(|id| *id != ADOPTED_LEASE).collect())
+        Ok(leases.filter(|id| !is_reserved(*id)).collect())
     }
 
-    /// Returns the TTL with which a lease was granted, or None if it does not exist.
-    pub async fn granted_ttl_s(&self, id: i64) -> Result<Option<i64>> {
-        let answer = self.client.granted_ttl_s(id).await;
-        answer.map_err(|status| self.cannot("read a lease", &status))
-    }
-
-    /// Grants a lease unless it exists.
-    pub async fn grant(&self, id: i64, ttl_s: i64) -> Result<()> {
+    pub async fn has_keys(&self, id: i64) -> Result<bool> {
         let call = |channel| async move {
-            let request = pb::LeaseGrantRequest { id, ttl: ttl_s };
-            match LeaseClient::new(channel).lease_grant(request).await {
-                Err(status) if status.code() == Code::FailedPrecondition => {
-                    Ok(Response::new(pb::LeaseGrantResponse::default()))
-                }
-                answer => answer,
-            }
+            let mut client = LeaseClient::new(channel).max_decoding_message_size(usize::MAX);
+            client
+                .lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true })
+                .await
         };
-        self.call("grant a lease", call).await.map(drop)
+        Ok(!self.call("read a lease", call).await?.keys.is_empty())
     }
 
-    /// Returns the revision afterwards, which is a new one if keys were deleted.
-    pub async fn revoke(&self, id: i64) -> Result<i64> {
+    pub async fn revoke(&self, id: i64) -> Result<()> {
         let call = |channel| async move {
             let request = pb::LeaseRevokeRequest { id };
             LeaseClient::new(channel).lease_revoke(request).await
         };
-        let answer = self.call("revoke a lease", call).await?;
-        Ok(answer.header.unwrap_or_default().revision)
+        self.call("revoke a lease", call).await.map(drop)
     }
 
     /// Renews leases. Returns how many of them exist.
@@ -207,11 +182,11 @@ impl Cluster {
         Ok((answer.enabled, answer.auth_revision))
     }
 
-    async fn change_fence(&self, action: AlarmAction) -> Result<()> {
+    async fn change_fence(&self, id: i64, action: AlarmAction) -> Result<()> {
         let call = |channel| async move {
             let request = pb::AlarmRequest {
                 action: action as i32,
-                member_id: FENCE_MEMBER,
+                member_id: id as u64,
                 alarm: pb::AlarmType::Corrupt as i32,
             };
             MaintenanceClient::new(channel).alarm(request).await
@@ -219,20 +194,19 @@ impl Cluster {
         self.call("change its alarms", call).await.map(drop)
     }
 
-    /// Makes all members refuse writes, from one entry of the log on.
-    pub async fn fence(&self) -> Result<()> {
-        self.change_fence(AlarmAction::Activate).await
-    }
-
-    pub async fn lift_fence(&self) -> Result<()> {
-        self.change_fence(AlarmAction::Deactivate).await
-    }
-
-    /// Returns whether writes are refused by a fence. Fails if there are other alarms.
-    pub async fn is_fenced(&self) -> Result<bool> {
+    async fn alarms(&self) -> Result<Vec<pb::AlarmMember>> {
         let call = |channel| async move { MaintenanceClient::new(channel).alarm(pb::AlarmRequest::default()).await };
-        let alarms = self.call("list its alarms", call).await?.alarms;
-        if let Some(other) = alarms.iter().find(|alarm| alarm.member_id != FENCE_MEMBER) {
+        Ok(self.call("list its alarms", call).await?.alarms)
+    }
+
+    /// Fails if there are other alarms than fences.
+    pub async fn check_alarms(&self) -> Result<()> {
+        if let Some(other) = self
+            .alarms()
+            .await?
+            .iter()
+            .find(|alarm| !is_reserved(alarm.member_id as i64))
+        {
             bail!(
                 "the {} cluster has the alarm {:?}: remove its cause, disarm it with `etcdctl alarm disarm`, and start \
                  again",
@@ -240,19 +214,43 @@ impl Cluster {
                 other.alarm()
             );
         }
-        Ok(!alarms.is_empty())
+        Ok(())
+    }
+}
+
+impl Remote for Cluster {
+    async fn revision(&self) -> Result<i64> {
+        let answer = self.linearizable_read().await;
+        let answer = answer.map_err(|status| self.cannot("read", &status))?;
+        Ok(answer.header.context("a response has a header")?.revision)
     }
 
-    /// Records that clients use this cluster from now on.
-    pub async fn mark_adopted(&self) -> Result<()> {
-        self.grant(ADOPTED_LEASE, LEASE_TTL_MAX_S).await
+    async fn grant(&self, id: i64, ttl_s: i64) -> Result<bool> {
+        let call = |channel| async move {
+            let request = pb::LeaseGrantRequest { id, ttl: ttl_s };
+            match LeaseClient::new(channel).lease_grant(request).await {
+                Err(status) if status.code() == Code::FailedPrecondition => Ok(Response::new(false)),
+                answer => answer.map(|_| Response::new(true)),
+            }
+        };
+        self.call("grant a lease", call).await
     }
 
-    pub async fn is_adopted(&self) -> Result<bool> {
-        Ok(self.granted_ttl_s(ADOPTED_LEASE).await?.is_some())
+    async fn granted_ttl_s(&self, id: i64) -> Result<Option<i64>> {
+        let answer = self.client.granted_ttl_s(id).await;
+        answer.map_err(|status| self.cannot("read a lease", &status))
     }
 
-    pub async fn unmark_adopted(&self) -> Result<()> {
-        self.revoke(ADOPTED_LEASE).await.map(drop)
+    async fn fence(&self, id: i64) -> Result<()> {
+        self.change_fence(id, AlarmAction::Activate).await
+    }
+
+    async fn lift_fence(&self, id: i64) -> Result<()> {
+        self.change_fence(id, AlarmAction::Deactivate).await
+    }
+
+    async fn fences(&self) -> Result<Vec<i64>> {
+        let ids = self.alarms().await?.into_iter().map(|alarm| alarm.member_id as i64);
+        Ok(ids.filter(|id| is_reserved(*id)).collect())
     }
 }

@@ -9,6 +9,7 @@ use taffrail_proto::etcdserverpb::Compare;
 use tonic::Status;
 
 use super::cluster::Cluster;
+use super::switch::Remote;
 use crate::changes::Revision;
 use crate::etcd_client::{RETRY_PAUSE, is_temporary};
 
@@ -46,7 +47,15 @@ pub async fn copy(new: &Cluster, revisions: &[Revision], copied: &mut i64) -> Re
 async fn write(new: &Cluster, revision: &Revision, before: Option<Compare>) -> Result<bool> {
     let number = revision.number;
     let is_first = before.is_none();
-    let txn = revision.clone().into_txn(before);
+    let txn = match revision.large_deletion() {
+        // Its keys can only be counted once the revisions before it are written.
+        Some(_) if new.revision().await? < number - 1 => return Ok(false),
+        Some(range) if new.keys(&range.key, &range.range_end).await? == revision.events().len() as i64 => {
+            revision.delete_once(range)
+        }
+        Some(_) if new.revision().await? >= number => return Ok(true),
+        _ => revision.clone().into_txn(before),
+    };
     loop {
         match new.txn(&txn).await {
             Ok(response) => {
@@ -76,7 +85,7 @@ async fn write(new: &Cluster, revision: &Revision, before: Option<Compare>) -> R
     }
 }
 
-/// A range or a lease can delete more keys than fit into one request.
+/// A lease can have more scattered keys than fit into one request.
 fn explain(status: &Status) -> String {
     let why = status.message();
     match why.contains("larger than max") || why.contains("too large") {

@@ -60,6 +60,34 @@ impl Revision {
         self.first_put().is_none()
     }
 
+    /// If this deletes very many keys in order, returns the range from the first one to the last.
+    pub fn large_deletion(&self) -> Option<pb::DeleteRangeRequest> {
+        let mut keys = self.events.iter().filter_map(|event| Some(&event.kv.as_ref()?.key));
+        if self.events.len() <= TXN_OPS_MAX || !self.only_deletes() || !keys.clone().is_sorted() {
+            return None;
+        }
+        Some(pb::DeleteRangeRequest::new(
+            keys.next()?.clone(),
+            [&keys.next_back()?[..], b"\0"].concat(),
+        ))
+    }
+
+    /// Returns a transaction that deletes the range, unless a later revision has written to it.
+    pub fn delete_once(&self, range: pb::DeleteRangeRequest) -> pb::TxnRequest {
+        let first = KeyValue {
+            key: range.key.clone(),
+            ..KeyValue::default()
+        };
+        let is_older = pb::Compare {
+            range_end: range.range_end.clone(),
+            ..compare_revision(&first, CompareResult::Less, self.number)
+        };
+        pb::TxnRequest {
+            compare: vec![is_older],
+            ..txn(vec![range.into()])
+        }
+    }
+
     /// Returns whether these changes may be what a cluster still has of this revision. A compaction at this revision may
     /// have removed deletions.
     pub fn is_repeated_by(&self, later: &Revision) -> bool {

@@ -9,11 +9,11 @@ use axum::Router;
 use hyper_util::rt::TokioExecutor;
 use hyper_util::server::conn::auto::Builder;
 use tokio::sync::{OwnedRwLockWriteGuard, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::cluster::Advertised;
 use super::config;
-use super::service::ProxyService;
+use super::service::{ProxyService, Route};
 use super::start::{accept, drain};
 use crate::etcd_client::EtcdClient;
 use crate::open_files::OpenFiles;
@@ -31,7 +31,7 @@ pub struct MovableProxy {
 }
 
 impl MovableProxy {
-    /// Serves clients at this address.
+    /// Serves clients at this address. Their calls wait until it is known where they belong.
     pub fn open(address: &str, tls: Option<TlsListener>, remote: Arc<EtcdClient>) -> Result<Self> {
         // Without a URL of its own, the members of the cluster are reported.
         let advertised = Advertised {
@@ -44,6 +44,7 @@ impl MovableProxy {
             limit: ConnectionLimit::new(OpenFiles::raise_limit().relayed_connections_max()),
             stop: watch::Sender::new(false),
         };
+        proxy.service.route.send_replace(Route::Unknown);
         proxy.listen(address, tls, proxy.service.clone())?;
         tracing::info!(address, "serving clients");
         Ok(proxy)
@@ -80,8 +81,28 @@ impl MovableProxy {
         }
     }
 
+    /// Lets those calls pass that arrive until `holds` after `at`.
+    pub fn confirm(&self, at: Instant, holds: Duration) {
+        self.service
+            .route
+            .send_modify(|route| *route = Route::Confirmed { at, holds }.max(*route));
+    }
+
+    /// Lets all calls pass, to the cluster that they have used so far.
+    pub fn stay(&self) {
+        self.service.route.send_replace(Route::Final);
+    }
+
+    /// Lets all calls pass, to this cluster. Only the first move counts.
     pub fn move_to(&self, cluster: &EtcdClient) {
-        self.service.remote.move_to(cluster);
+        if *self.service.route.borrow() != Route::Final {
+            self.service.remote.move_to(cluster);
+            self.stay();
+        }
+    }
+
+    pub fn end_streams(&self) {
+        self.service.remote.move_to(&self.service.remote);
     }
 
     /// Lets the clients connect elsewhere.

@@ -25,7 +25,7 @@ pub async fn relay(remote: Arc<EtcdClient>, request: Request<Body>) -> Response<
         Ok(answer) => answer,
         Err(error) => Status::from_error(Box::new(error)).into_http(),
     };
-    if is_unavailable(&answer) {
+    if early_code(&answer) == Some(Code::Unavailable) {
         remote.fail_over(&connection);
     }
     answer
@@ -48,10 +48,10 @@ pub async fn relay_until_moved(remote: Arc<EtcdClient>, request: Request<Body>) 
     })
 }
 
-/// Returns true if the call failed before the first message. Such a response has its status in the headers.
-fn is_unavailable(answer: &Response<Body>) -> bool {
+/// Returns the code of a call that ended before the first message. Such a response has its status in the headers.
+pub fn early_code(answer: &Response<Body>) -> Option<Code> {
     let status = answer.headers().get(Status::GRPC_STATUS);
-    status.is_some_and(|status| Code::from_bytes(status.as_bytes()) == Code::Unavailable)
+    status.map(|status| Code::from_bytes(status.as_bytes()))
 }
 
 /// Maximum size of a request. The members have lower limits of their own.

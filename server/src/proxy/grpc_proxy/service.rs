@@ -2,16 +2,18 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::http::{Request, Response};
 use futures::future::BoxFuture;
-use http_body_util::Either;
+use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::body::Incoming;
 use taffrail_proto::etcdserverpb::watch_server::WatchServer;
-use tokio::sync::{Notify, RwLock};
-use tonic::Status;
+use tokio::sync::{Notify, RwLock, watch};
+use tokio::time::Instant;
 use tonic::body::Body;
+use tonic::{Code, Status};
 use tower::ServiceExt;
 
 use super::cluster::{self, Advertised};
@@ -32,6 +34,8 @@ const LONG_CALLS: [&str; 5] = [
     "/v3electionpb.Election/Observe",
     "/v3lockpb.Lock/Lock",
 ];
+/// Services whose other calls have one message, and which a fenced cluster may refuse.
+const FENCED_SERVICES: [&str; 2] = ["/etcdserverpb.KV/", "/etcdserverpb.Lease/"];
 
 #[derive(Clone)]
 pub struct ProxyService {
@@ -47,6 +51,19 @@ pub struct ProxyService {
     pub gate: Arc<RwLock<()>>,
     /// Ends the calls that share the gate.
     pub hurry: Arc<Notify>,
+    pub route: watch::Sender<Route>,
+}
+
+/// What is known about whether calls go to the right cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Route {
+    Unknown,
+    /// It was the right one at this time, and is for calls that arrive so much later.
+    Confirmed {
+        at: Instant,
+        holds: Duration,
+    },
+    Final,
 }
 
 impl ProxyService {
@@ -69,6 +86,7 @@ impl ProxyService {
             grpc: true,
             gate: Arc::default(),
             hurry: Arc::default(),
+            route: watch::Sender::new(Route::Final),
         }
     }
 
@@ -82,6 +100,8 @@ impl ProxyService {
 
     async fn answer(self, request: Request<Body>) -> Response<Body> {
         self.counts.requests.inc();
+        let arrived = Instant::now();
+        self.wait_for_route(|at, holds| at + holds >= arrived).await;
         let path = request.uri().path();
         if path == WATCH {
             let Ok(answer) = self.watch.oneshot(request).await;
@@ -90,12 +110,51 @@ impl ProxyService {
         if LONG_CALLS.contains(&path) {
             return relay::relay_until_moved(self.remote, request).await;
         }
-        let _open = self.gate.clone().read_owned().await;
-        let hurry = self.hurry.clone();
+        let may_move = *self.route.borrow() != Route::Final;
+        let answer = match may_move && FENCED_SERVICES.iter().any(|service| path.starts_with(service)) {
+            true => self.relay_past_fence(request).await,
+            false => self.through_gate(self.clone().relay(request)).await,
+        };
+        answer.unwrap_or_else(Status::into_http)
+    }
+
+    async fn wait_for_route(&self, suffices: impl Fn(Instant, Duration) -> bool) {
+        let is_known = |route: &Route| match *route {
+            Route::Unknown => false,
+            Route::Confirmed { at, holds } => suffices(at, holds),
+            Route::Final => true,
+        };
+        // This has a sender, so it cannot fail.
+        let _ = self.route.subscribe().wait_for(is_known).await;
+    }
+
+    async fn through_gate<T>(&self, call: impl Future<Output = T>) -> Result<T, Status> {
+        let _open = self.gate.read().await;
         tokio::select! {
-            answer = self.relay(request) => answer,
-            () = hurry.notified() => Status::unavailable("the call took too long while the cluster was moving").into_http(),
+            answer = call => Ok(answer),
+            () = self.hurry.notified() => Err(Status::unavailable("the call took too long while the cluster was moving")),
         }
+    }
+
+    /// Another process may fence the cluster at any time. A call that was refused for this had no effect, and is sent
+    /// again once it is known where it belongs.
+    async fn relay_past_fence(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let (head, body) = request.into_parts();
+        let message = self
+            .through_gate(Limited::new(body, relay::REQUEST_BYTES_MAX).collect())
+            .await?;
+        let message = message.map_err(Status::from_error)?.to_bytes();
+        let send = || {
+            let request = Request::from_parts(head.clone(), Body::new(Full::new(message.clone())));
+            self.through_gate(self.clone().relay(request))
+        };
+        let answer = send().await?;
+        if relay::early_code(&answer) != Some(Code::DataLoss) {
+            return Ok(answer);
+        }
+        let refused = Instant::now();
+        self.wait_for_route(|at, _| at >= refused).await;
+        send().await
     }
 
     async fn relay(self, request: Request<Body>) -> Response<Body> {

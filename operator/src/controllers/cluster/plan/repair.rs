@@ -16,7 +16,7 @@ use taffrail_etcd_client::{Alarm, AlarmKind, DataHash, MemberList};
 pub fn corrupt_alarms(observed: &Observed, _: &DesiredState) -> Option<Plan> {
     let member_list = observed.member_list.as_ref().ok()?;
     let alarm = observed.alarms.iter().find(|alarm| alarm.kind == AlarmKind::Corrupt)?;
-    if alarm.member_id == Alarm::TAKEN_OVER {
+    if alarm.is_of_adoption() {
         let why = "another cluster has taken over the clients with `taffrail adopt`, so this one refuses writes. Delete it \
             once nothing uses it. To use this cluster again instead of the other one, run: etcdctl alarm disarm";
         return Some(Plan::blocked(Phase::Degraded, why));
