@@ -18,8 +18,8 @@ use crate::config::{Config, InitialMembersSource, MemberAssignment, join, peers}
 use crate::data_dir::{DataDir, Identity, LockedDir};
 use crate::open_files::OpenFiles;
 use crate::serve::{ClientRuntimes, ListenerThreads, Listeners};
-use crate::telemetry;
 use crate::tls::Tls;
+use crate::{etcd_dir, telemetry};
 
 /// Timeout for exporting the last traces at shutdown.
 const TRACES_FLUSH_MAX: Duration = Duration::from_secs(1);
@@ -59,6 +59,7 @@ async fn run_member(config: Config, threads: &ListenerThreads) -> Result<()> {
     let metrics = Arc::new(Metrics::default());
     let unix_time = SystemTime::now().duration_since(UNIX_EPOCH);
     metrics.started_at_s.set(unix_time.unwrap_or_default().as_secs_f64());
+    etcd_dir::take_over(&config)?;
     let locked = DataDir::lock(&config.data_dir, config.wal_dir.as_deref())?;
     let tls = Tls::new(&config)?;
     let dialer: Arc<dyn Dialer> = tls.dialer.clone();

@@ -4,6 +4,7 @@
 //! DATA/member/LOCK           locked while a process uses the directory
 //! DATA/member/identity.json  member and cluster ids; written before anything else
 //! DATA/member/removed        exists once the member knows that it was removed from its cluster
+//! DATA/member/snap           empty; keeps etcd from starting here
 //! DATA/member/wal/           segments of the raft log
 //! DATA/member/store/         the state
 //! ```
@@ -91,6 +92,7 @@ impl DataDir {
             _lock: lock,
         };
         create(&dir.wal)?;
+        keep_etcd_out(&dir.root);
         Ok(dir)
     }
 
@@ -144,6 +146,7 @@ pub fn restore_into(
         let _ = fs::remove_dir_all(&temporary);
         return Err(error);
     }
+    keep_etcd_out(&temporary);
     fs::rename(&temporary, &root).with_context(|| format!("cannot move into {}", root.display()))?;
     sync_dir(data_dir)
 }
@@ -169,8 +172,18 @@ pub(crate) fn store_in(root: &Path) -> PathBuf {
     root.join("store")
 }
 
+pub(crate) fn has_etcd_database(root: &Path) -> bool {
+    root.join("snap").join("db").exists()
+}
+
+/// etcd would take the directory for empty, delete the raft log, and serve a new cluster. It stops if it cannot create
+/// its folder `snap`. A full disk must not prevent a start, so an error is ignored.
+fn keep_etcd_out(root: &Path) {
+    let _ = File::create_new(root.join("snap"));
+}
+
 fn refuse_etcd(data_dir: &Path, root: &Path) -> Result<()> {
-    if root.join("snap").join("db").exists() {
+    if has_etcd_database(root) {
         bail!(
             "{} contains data of etcd: stop etcd and import the data with `taffrail migrate --from-etcd-dir` into a \
             new directory, or take a snapshot with `etcdctl snapshot save` and restore it with `taffrail snapshot \

@@ -10,6 +10,7 @@ mod complete_file;
 mod config;
 mod data_dir;
 mod etcd_client;
+mod etcd_dir;
 mod hex;
 mod memory;
 mod open_files;

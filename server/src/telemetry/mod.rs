@@ -6,7 +6,8 @@ mod outputs;
 mod rotate;
 mod rotated_files;
 
-use std::os::unix::net::UnixDatagram;
+use std::ffi::OsStr;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -104,10 +105,19 @@ pub fn notify_systemd() {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else {
         return;
     };
-    let notified = UnixDatagram::unbound().and_then(|socket| socket.send_to(b"READY=1", path));
+    let notified = UnixDatagram::unbound().and_then(|socket| socket.send_to_addr(b"READY=1", &socket_address(&path)?));
     if let Err(error) = notified {
         tracing::warn!(%error, "cannot notify systemd that the process is ready");
     }
+}
+
+/// A leading `@` stands for an abstract socket, see sd_notify(3).
+fn socket_address(name: &OsStr) -> std::io::Result<SocketAddr> {
+    #[cfg(target_os = "linux")]
+    if let Some(name) = name.as_encoded_bytes().strip_prefix(b"@") {
+        return std::os::linux::net::SocketAddrExt::from_abstract_name(name);
+    }
+    SocketAddr::from_pathname(name)
 }
 
 /// Logs and counts changes of leader.

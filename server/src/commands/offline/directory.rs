@@ -21,7 +21,7 @@ impl StoppedMember {
     /// or its identity is damaged.
     pub fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Self> {
         let root = data_dir.join("member");
-        if root.join("snap").join("db").exists() {
+        if crate::data_dir::has_etcd_database(&root) {
             bail!(
                 "{} is the data directory of an etcd member: import it with `taffrail migrate --from-etcd-dir`",
                 data_dir.display()

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use prost::Message;
 use taffrail_proto::etcdserverpb::InternalRaftRequest;
 
+use super::layout;
 use super::open::{Backup, OpenBackupError};
 use super::restore::{ClusterStart, RestoreError, load_backup};
 use super::wal::{ADD, ADD_LEARNER, EtcdContent, EtcdEntry, EtcdLog, REMOVE, WalError};
@@ -50,6 +51,7 @@ pub enum MigrateError {
 pub struct EtcdMember {
     backup: Backup,
     log: EtcdLog,
+    wal: PathBuf,
     applied: Position,
     /// Member IDs, and whether each member votes.
     members: BTreeMap<u64, bool>,
@@ -90,6 +92,7 @@ impl EtcdMember {
             members: backup.member_votes()?,
             backup,
             log,
+            wal,
             applied,
             _lock: lock,
         };
@@ -124,6 +127,27 @@ impl EtcdMember {
     /// Returns the member IDs, and whether each member votes.
     pub fn members(&self) -> &BTreeMap<u64, bool> {
         &self.members
+    }
+
+    /// Returns this member as JSON, if the database has it.
+    pub fn description(&self) -> Result<Option<Bytes>, MigrateError> {
+        Ok(self
+            .backup
+            .value(layout::MEMBERS, &layout::member_key(self.member_id()))?)
+    }
+
+    /// Returns all members as JSON if the directory comes from a restore, and no leader has written to it since. Its log
+    /// then has one entry of the first term for each member.
+    pub fn founders(&self) -> Result<Option<Vec<Bytes>>, MigrateError> {
+        if self.log.last.term != 1 || self.log.snapshot != self.log.last {
+            return Ok(None);
+        }
+        let log = EtcdLog::open(&self.wal, 0)?;
+        let added = log.entries(u64::MAX).map(|entry| match entry?.content {
+            EtcdContent::Configuration(change) if change.kind == ADD => Ok(Some(change.description)),
+            _ => Ok(None),
+        });
+        added.collect()
     }
 
     /// Returns the file and offset at which the last write was cut short.

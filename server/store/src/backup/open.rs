@@ -222,7 +222,7 @@ impl Backup {
         decoded.collect()
     }
 
-    fn value(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>, OpenBackupError> {
+    pub(super) fn value(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>, OpenBackupError> {
         let found = self.decoded(bucket, |found, value| Some((found, value)))?;
         Ok(found
             .into_iter()

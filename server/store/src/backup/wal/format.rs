@@ -83,6 +83,9 @@ pub struct ConfigurationChange {
     pub kind: i32,
     #[prost(uint64, tag = "3")]
     pub member_id: u64,
+    /// The added member as JSON.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub description: Bytes,
 }
 
 pub const ADD: i32 = 0;
