@@ -85,6 +85,12 @@ pub struct BackupPod {
     /// Size limit of the scratch volume for verification and restore. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scratch_size: Option<String>,
+    /// URL of a proxy for object stores with HTTPS, as in the variable HTTPS_PROXY. Members are reached directly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub https_proxy: Option<String>,
+    /// Hosts and domains that are reached without the proxy, comma-separated, as in the variable NO_PROXY.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_proxy: Option<String>,
 }
 
 /// The state of a backup.

@@ -117,12 +117,12 @@ pub enum Compression {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.identitySecretRef) || (has(self.recipients) && self.recipients.size() > 0)").message("must have recipients or identitySecretRef"))]
 pub struct Encryption {
-    /// Public keys (`age1...`). The identity of any of them can decrypt the backup.
+    /// Public keys (`age1pq1...` or classic `age1...`, not both). The identity of any of them can decrypt the backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), inner(length(max = 62)))]
-    #[x_kube(validation = Rule::new("self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$'))").message("recipients must be public age keys: age1 followed by 58 letters and digits"))]
+    #[schemars(length(max = 16), inner(length(max = 1959)))]
+    #[x_kube(validation = Rule::new("self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$') || (size(one) == 1959 && one.matches('^age1pq1[02-9ac-hj-np-z]+$')))").message("recipients must be public age keys: age1 followed by 58 letters and digits, or age1pq1 followed by 1952"))]
     pub recipients: Vec<String>,
-    /// A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-1...`. Backups are also encrypted for them.
+    /// A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-...`. Backups are also encrypted for them.
     /// Verification and restore need it to decrypt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity_secret_ref: Option<SecretRef>,

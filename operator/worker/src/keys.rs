@@ -1,12 +1,59 @@
-//! Keys for the encryption of backups (age-encryption.org/v1, X25519).
+//! Keys for the encryption of backups (age-encryption.org/v1): post-quantum ones, and classic ones of age before 1.4.
+#![expect(deprecated, reason = "people have classic keys")]
 
 use std::path::Path;
 
-use age::x25519::{Identity, Recipient};
+use age::{pq, x25519};
 
 use super::{Reason, WorkFailure, mount_paths};
 
-const SECRET_KEY: &str = "AGE-SECRET-KEY-1";
+const SECRET_KEY: &str = "AGE-SECRET-KEY-";
+
+#[derive(Clone)]
+pub enum Identity {
+    Classic(x25519::Identity),
+    PostQuantum(Box<pq::Identity>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Recipient {
+    Classic(x25519::Recipient),
+    PostQuantum(Box<pq::Recipient>),
+}
+
+impl Identity {
+    #[cfg(test)]
+    pub fn generate() -> Self {
+        Self::Classic(x25519::Identity::generate())
+    }
+
+    pub fn key(&self) -> &dyn age::Identity {
+        match self {
+            Self::Classic(key) => key,
+            Self::PostQuantum(key) => key.as_ref(),
+        }
+    }
+
+    fn recipient(&self) -> Recipient {
+        match self {
+            Self::Classic(key) => Recipient::Classic(key.to_public()),
+            Self::PostQuantum(key) => Recipient::PostQuantum(Box::new(key.to_public())),
+        }
+    }
+}
+
+impl Recipient {
+    pub fn key(&self) -> &dyn age::Recipient {
+        match self {
+            Self::Classic(key) => key,
+            Self::PostQuantum(key) => key.as_ref(),
+        }
+    }
+
+    fn is_post_quantum(&self) -> bool {
+        matches!(self, Self::PostQuantum(_))
+    }
+}
 
 /// Reads the secret keys of a mounted Secret. Fails if there is none although `wanted`, or if a line is not a key.
 pub fn identities(folder: &Path, required: bool) -> Result<Vec<Identity>, WorkFailure> {
@@ -23,15 +70,25 @@ pub fn identities(folder: &Path, required: bool) -> Result<Vec<Identity>, WorkFa
     }
 }
 
-/// Returns the recipients of a backup: the named public keys, and those of the secret keys.
+/// Returns the recipients of a backup: the named public keys, and those of the secret keys. age does not mix the two
+/// kinds. So beside a post-quantum secret key, classic ones only decrypt earlier backups.
 pub fn recipients(named: &[String], identities: &[Identity]) -> Result<Vec<Recipient>, WorkFailure> {
-    let named = named.iter().map(|text| {
-        let recipient: Result<Recipient, _> = text.trim().parse();
-        recipient.map_err(|_| invalid(&format!("{text} is not a public age key, which begins with age1")))
-    });
-    named
-        .chain(identities.iter().map(|identity| Ok(identity.to_public())))
-        .collect()
+    let mut all: Vec<_> = identities.iter().map(Identity::recipient).collect();
+    if all.iter().any(Recipient::is_post_quantum) {
+        all.retain(Recipient::is_post_quantum);
+    }
+    for text in named.iter().map(|text| text.trim()) {
+        let classic = text.parse().map(Recipient::Classic);
+        let key = classic.or_else(|_| text.parse().map(Box::new).map(Recipient::PostQuantum));
+        all.push(key.map_err(|_| invalid(&format!("{text:.62} is not a public age key, which begins with age1")))?);
+    }
+    if all.iter().any(Recipient::is_post_quantum) && !all.iter().all(Recipient::is_post_quantum) {
+        return Err(invalid(
+            "age cannot encrypt for post-quantum keys (age1pq1) and classic ones together: use one kind in recipients \
+            and in the Secret of identitySecretRef",
+        ));
+    }
+    Ok(all)
 }
 
 fn lines(text: &str) -> impl Iterator<Item = &str> {
@@ -42,7 +99,9 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
 
 fn identity(line: &str) -> Result<Identity, WorkFailure> {
     // The line is secret, so the message must not contain it.
-    line.parse().map_err(|_| {
+    let classic = line.parse().map(Identity::Classic);
+    let key = classic.or_else(|_| line.parse().map(Box::new).map(Identity::PostQuantum));
+    key.map_err(|_| {
         invalid(&format!(
             "the key identity of the Secret has an invalid line: keys begin with {SECRET_KEY}"
         ))
@@ -61,7 +120,7 @@ mod tests {
 
     #[test]
     fn age_keygen_file_is_parsed() {
-        let (folder, identity) = (tempfile::tempdir().unwrap(), Identity::generate());
+        let (folder, identity) = (tempfile::tempdir().unwrap(), x25519::Identity::generate());
         let file = format!(
             "# created: today\n# public key: {}\n{}\n",
             identity.to_public(),
@@ -69,12 +128,10 @@ mod tests {
         );
         std::fs::write(folder.path().join("identity"), file).unwrap();
         let found = identities(folder.path(), true).unwrap();
-        let public: Vec<_> = recipients(&[], &found)
-            .unwrap()
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        assert_eq!(public, [identity.to_public().to_string()]);
+        assert_eq!(
+            recipients(&[], &found).unwrap(),
+            [Recipient::Classic(identity.to_public())]
+        );
     }
 
     #[test]
@@ -86,5 +143,19 @@ mod tests {
         let failure = identities(folder.path(), false).err().unwrap();
         assert!(!failure.message.contains("WRONG"), "{failure}");
         assert!(recipients(&["age1x".into()], &[]).is_err());
+    }
+
+    #[test]
+    fn classic_keys_beside_post_quantum_ones_only_decrypt() {
+        let (old, new) = (x25519::Identity::generate(), pq::Identity::generate());
+        let both = [old.to_string(), new.to_string()].map(|line| identity(line.expose_secret()).unwrap());
+        let public = new.to_public().to_string();
+        assert_eq!(public.len(), 1959, "as the CRDs expect");
+        assert_eq!(
+            recipients(&[public], &both).unwrap(),
+            [both[1].recipient(), both[1].recipient()]
+        );
+        let mixed = recipients(&[old.to_public().to_string()], &both).unwrap_err();
+        assert!(mixed.permanent && mixed.message.contains("use one kind"));
     }
 }

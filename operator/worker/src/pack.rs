@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use age::Encryptor as AgeEncryptor;
 use age::stream::StreamWriter;
-use age::x25519::Recipient;
 use bytes::{Bytes, BytesMut};
 use sha2::{Digest, Sha256};
 use taffrail_crds::Compression;
 
 use super::manifest::hex;
 use super::{Reason, WorkFailure};
+use crate::keys::Recipient;
 
 /// zstd's default. Higher levels take much more time for little benefit.
 const LEVEL: i32 = 3;
@@ -119,7 +119,7 @@ impl Encryptor {
         if recipients.is_empty() {
             return Ok(Self::None(out));
         }
-        let all = recipients.iter().map(|one| one as &dyn age::Recipient);
+        let all = recipients.iter().map(Recipient::key);
         let encryptor = AgeEncryptor::with_recipients(all).map_err(|error| {
             WorkFailure::new(
                 Reason::InvalidConfiguration,

@@ -1,5 +1,6 @@
 //! Runs `taffrail-operator backup`: one request, one result, one exit code.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +56,9 @@ fn handle(request: &Request) -> Result<Outcome, WorkFailure> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime =
         tokio::runtime::Runtime::new().map_err(|error| WorkFailure::new(Reason::Failed, error.to_string()))?;
-    let done = runtime.block_on(async { until_stopped(request, on_signal()?).await });
+    let work = AssertUnwindSafe(|| runtime.block_on(async { until_stopped(request, on_signal()?).await }));
+    let crashed = "the program has crashed: check the target for typing errors, and report the log of this pod";
+    let done = catch_unwind(work).unwrap_or_else(|_| Err(WorkFailure::new(Reason::Failed, crashed)));
     // Do not wait for threads that hang in a read.
     runtime.shutdown_background();
     done

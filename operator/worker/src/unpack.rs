@@ -2,13 +2,13 @@
 
 use std::io::{self, BufRead, BufReader, Read};
 
-use age::x25519::Identity;
 use age::{DecryptError, Decryptor};
 use sha2::{Digest, Sha256};
 
 use super::manifest::hex;
 use super::pack::Packed;
 use super::{Reason, WorkFailure};
+use crate::keys::Identity;
 
 const AGE: &[u8] = b"age-encryption.org/";
 const ZSTD: &[u8] = &[0x28, 0xB5, 0x2F, 0xFD];
@@ -51,7 +51,7 @@ fn decrypt_and_decompress(
         false => decompress(object, take),
         true => {
             let decryptor = Decryptor::new_buffered(object).map_err(|error| undecipherable(&error))?;
-            let keys = identities.iter().map(|one| one as &dyn age::Identity);
+            let keys = identities.iter().map(Identity::key);
             let plain = decryptor.decrypt(keys).map_err(|error| undecipherable(&error))?;
             decompress(BufReader::with_capacity(BUFFER_BYTES, plain), take)
         }

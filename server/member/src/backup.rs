@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use taffrail_store::View;
 use taffrail_store::backup::{BackupChunk, BackupFacts, BackupStream};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::metrics::InProgress;
@@ -31,22 +31,22 @@ impl Member {
         let view = self.view();
         let facts = self.backup_facts(&view, storage_version);
         let member = self.clone();
-        let (chunks, made) = mpsc::channel(1);
-        let (begun, has_begun) = oneshot::channel();
+        let (chunks, mut made) = mpsc::channel(1);
         tokio::task::spawn_blocking(move || {
             let (_turn, _reading) = (turn, InProgress::new(&member.metrics().long_reads));
-            match BackupStream::new_while(|| !begun.is_closed(), view, facts) {
-                Ok(outgoing) => {
-                    let is_awaited = begun.send(Ok(())).is_ok();
-                    if is_awaited {
-                        send(&outgoing, &chunks);
-                    }
-                }
-                Err(error) => drop(begun.send(Err(stored(&error)))),
+            match BackupStream::new_while(|| !chunks.is_closed(), view, facts) {
+                Ok(outgoing) => send(&outgoing, &chunks),
+                Err(error) => drop(chunks.blocking_send(Err(stored(&error)))),
             }
         });
-        has_begun.await.map_err(io::Error::other)??;
+        // The response begins once the data is sorted, so that clients do not take that for a stalled transfer.
+        let first = made
+            .recv()
+            .await
+            .ok_or_else(|| stored(&"the backup has ended without data"))??;
         let (ahead, stream) = mpsc::channel(CHUNKS_AHEAD_MAX);
+        // The receiver is here, so this cannot fail.
+        let _ = ahead.send(Ok(first)).await;
         tokio::spawn(relay(made, ahead, CLIENT_SILENCE_MAX));
         Ok(stream)
     }
@@ -95,7 +95,7 @@ fn send(outgoing: &BackupStream, chunks: &mpsc::Sender<Result<BackupChunk, Backu
 async fn relay<T>(mut made: mpsc::Receiver<T>, client: mpsc::Sender<T>, silence_max: Duration) {
     let mut time_left = silence_max;
     loop {
-        // Sorting comes before the first chunk, and must end if the client leaves.
+        // Sorting may begin again if the disk is short, and must end if the client leaves.
         let next = tokio::select! {
             biased;
             next = made.recv() => next,

@@ -69,12 +69,16 @@ pub fn credentials(target: &BackupTarget) -> Option<&str> {
 
 /// Builds a container that executes `request`.
 pub fn tool(name: &str, image: &str, request: &Request, pod: &BackupPod, mounts: Vec<VolumeMount>) -> Container {
+    let mut env = vec![variable(REQUEST, &text(request))];
+    for (name, value) in [("HTTPS_PROXY", &pod.https_proxy), ("NO_PROXY", &pod.no_proxy)] {
+        env.extend(value.iter().map(|value| variable(name, &value.replace('$', "$$"))));
+    }
     Container {
         name: name.into(),
         image: Some(image.into()),
         command: Some(vec![PROGRAM.into()]),
         args: Some(vec!["backup".into()]),
-        env: Some(vec![variable(REQUEST, &text(request))]),
+        env: Some(env),
         volume_mounts: Some(mounts),
         resources: pod.resources.clone(),
         security_context: Some(container_security()),
@@ -259,5 +263,15 @@ mod tests {
         let container = tool("x", "image", &request(), &BackupPod::default(), vec![]);
         let value = container.env.unwrap()[0].value.clone().unwrap();
         assert_eq!(serde_json::from_str::<Request>(&value).unwrap(), request());
+    }
+
+    #[test]
+    fn proxy_is_passed_as_it_is_written() {
+        let pod = BackupPod {
+            https_proxy: Some("http://me:pa$$@proxy".into()),
+            ..BackupPod::default()
+        };
+        let env = tool("x", "image", &request(), &pod, vec![]).env.unwrap();
+        assert_eq!(env[1..], [variable("HTTPS_PROXY", "http://me:pa$$$$@proxy")]);
     }
 }

@@ -4,12 +4,12 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use age::x25519::Identity;
 use jiff::Timestamp;
 use taffrail_crds::{Artifact, PointInTime};
 
 use super::{ChangesName, stored};
 use crate::chunk_reader::{ChunkReader, read_blocking};
+use crate::keys::Identity;
 use crate::store::BackupStore;
 use crate::unpack::unpack;
 use crate::{Reason, WorkFailure};

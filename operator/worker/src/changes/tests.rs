@@ -1,8 +1,8 @@
 use std::fs;
 use std::path::PathBuf;
 
+use age::pq::Identity;
 use age::secrecy::ExposeSecret;
-use age::x25519::Identity;
 use jiff::{SignedDuration, Timestamp};
 use taffrail_crds::{Artifact, BackupTarget, PointInTime, RecordedChanges};
 

@@ -9,7 +9,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use age::x25519::Recipient;
 use jiff::Timestamp;
 use taffrail_crds::RecordedChanges;
 use tokio::time::sleep;
@@ -17,6 +16,7 @@ use tokio::time::sleep;
 use super::name::sort;
 use super::status::SharedStatus;
 use super::{ChangesName, stored};
+use crate::keys::Recipient;
 use crate::mount_paths::MountPaths;
 use crate::pack::{Packed, Packer, ending};
 use crate::progress::TransferProgress;

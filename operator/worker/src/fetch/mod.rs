@@ -89,7 +89,7 @@ pub async fn from(store: &BackupStore, request: &Fetch, mount_paths: &MountPaths
 async fn download_verified(
     store: &BackupStore,
     request: &Fetch,
-    identities: &[age::x25519::Identity],
+    identities: &[crate::keys::Identity],
     artifact: Option<&Artifact>,
 ) -> Result<super::snapshot::SnapshotSummary, WorkFailure> {
     let mut attempt = 1;

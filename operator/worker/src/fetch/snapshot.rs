@@ -57,7 +57,7 @@ async fn download(
     stall: Duration,
     progress: &TransferProgress,
 ) -> Result<SnapshotSummary, WorkFailure> {
-    let snapshot = source.quick.snapshot(&source.session).await;
+    let snapshot = source.long.snapshot(&source.session).await;
     let snapshot = snapshot.map_err(|error| stream_error(&error, 0))?;
     let chunks = futures::stream::try_unfold((snapshot, 0), async |(mut snapshot, bytes): (SnapshotDownload, u64)| {
         let next = snapshot

@@ -1,8 +1,8 @@
 use std::fs;
 use std::sync::Arc;
 
+use age::pq::Identity;
 use age::secrecy::ExposeSecret;
-use age::x25519::Identity;
 use object_store::memory::InMemory;
 use object_store::{ObjectStoreExt, PutPayload};
 use taffrail_crds::{BackupTarget, Compression};

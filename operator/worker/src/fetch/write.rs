@@ -4,7 +4,6 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use age::x25519::Identity;
 use bytes::Bytes;
 use futures::Stream;
 use taffrail_crds::Artifact;
@@ -12,6 +11,7 @@ use taffrail_crds::Artifact;
 use super::folder::{ARTIFACT_PARTIAL, SNAPSHOT_PARTIAL};
 use crate::chunk_reader::{ChunkReader, read_blocking};
 use crate::finish::sync;
+use crate::keys::Identity;
 use crate::pack::Packed;
 use crate::request::Fetch;
 use crate::snapshot::{SnapshotSummary, SnapshotValidator};

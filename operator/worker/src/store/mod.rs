@@ -8,6 +8,7 @@ mod metadata;
 mod open;
 mod read;
 mod refusal;
+mod spelling;
 mod upload;
 mod volume;
 

@@ -11,8 +11,8 @@ use object_store::local::LocalFileSystem;
 use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use taffrail_crds::{AzureTarget, BackupTarget, GcsTarget, S3Target, VolumeTarget};
 
-use super::BackupStore;
 use super::http::HttpClientFactory;
+use super::{BackupStore, spelling};
 use crate::mount_paths::{MountPaths, needed, text};
 use crate::progress::TransferProgress;
 use crate::{Reason, WorkFailure};
@@ -31,6 +31,7 @@ impl BackupStore {
         progress: Arc<TransferProgress>,
         stall_seconds: u64,
     ) -> Result<Self, WorkFailure> {
+        spelling::check(target, &mount_paths.credentials)?;
         let BackupTarget { s3, gcs, azure, volume } = target;
         let stall = Duration::from_secs(stall_seconds.max(1));
         let retries = RetryConfig {
@@ -194,7 +195,9 @@ fn microsoft(
         .with_retry(retries)
         .with_http_connector(connector(&mount_paths.credentials, progress)?);
     if let Some(endpoint) = &target.endpoint {
-        builder = builder.with_allow_http(true).with_endpoint(endpoint.clone());
+        builder = builder
+            .with_allow_http(true)
+            .with_endpoint(endpoint.trim_end_matches('/').into());
     }
     Ok(Arc::new(builder.build().map_err(|error| invalid_target(&error))?))
 }

@@ -11,7 +11,7 @@ use taffrail_etcd_client::{AlarmKind, DataError, Endpoint, Etcd, EtcdError, Etcd
 
 /// Timeout for quick calls.
 const QUICK: Duration = Duration::from_secs(10);
-/// Timeout for counting or hashing all keys.
+/// Timeout for counting, hashing or sorting all keys.
 const LONG: Duration = Duration::from_secs(600);
 /// Time that a member gets to reach the newest revision.
 const CATCH_UP: Duration = Duration::from_secs(15);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use age::x25519::Recipient;
 use jiff::Timestamp;
 
 use super::member::SourceMember;
 use super::point::Point;
+use crate::keys::Recipient;
 use crate::pack::{Packed, Packer};
 use crate::request::Take;
 use crate::run::{Stop, stop_requested};
@@ -85,7 +85,7 @@ async fn copy_snapshot(
 ) -> Result<Streamed, StreamError> {
     let taken_at = Timestamp::now();
     let mut snapshot = source
-        .quick
+        .long
         .snapshot(&source.session)
         .await
         .map_err(|error| stream_error(&error, 0))?;

@@ -337,7 +337,7 @@ async fn memory_does_not_depend_on_the_snapshot_size() {
     let (member, server) = (FakeMember::with(noise(300 << 20)).await, FakeS3::start().await);
     server.trouble(Trouble::Discards);
     let folder = tempfile::tempdir().unwrap();
-    let recipients = vec![age::x25519::Identity::generate().to_public().to_string()];
+    let recipients = vec![age::pq::Identity::generate().to_public().to_string()];
     let request = Take {
         recipients,
         part_bytes: 8 << 20,

@@ -192,5 +192,7 @@ pub fn load_again(source: &Fixture) -> Fixture {
     };
     let revisions = view.revisions(view.revision()).expect("revisions are readable");
     Store::load(dir.path(), &options(), meta, revisions).expect("the stream loads");
+    let stopped = taffrail_store::StoppedStore::open(dir.path()).expect("it opens");
+    assert_eq!(stopped.check(&mut |_| {}).findings, []);
     Fixture::open(dir, source.index)
 }
