@@ -31,7 +31,8 @@ use crate::{Bootstrap, DefragmentationPolicy, EtcdClusterStatus, PodTemplate, St
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
     printcolumn(name = "Doing", type_ = "string", json_path = ".status.doing", priority = 1),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') && size(self.metadata.name) <= 40").message("the name is used in DNS names: it may have at most 40 letters, digits and dashes, and must begin with a letter")
+    validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') && size(self.metadata.name) <= 40").message("the name is used in DNS names: it may have at most 40 letters, digits and dashes, and must begin with a letter"),
+    validation = Rule::new("!isQuantity(self.spec.storage.size) || !isQuantity(oldSelf.spec.storage.size) || quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.volumeSize)) >= 0)").field_path(".spec.storage.size").message("volumes cannot shrink: create a new cluster and restore a backup to it")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(

@@ -37,6 +37,12 @@ pub struct EtcdClusterStatus {
     /// etcd's cluster ID, hexadecimal. Once it is set, no member can start a new cluster under this name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operator: Option<ManagingOperator>,
+    /// The largest size that a member's volume claim requests. `spec.storage.size` can be lowered to this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub volume_size: Option<String>,
     /// Name of the member that leads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
@@ -232,4 +238,18 @@ pub enum RecoveryPhase {
     Restarting,
     /// The surviving member serves clients, and new members are being added.
     Done,
+}
+
+/// The operator that manages this cluster. Other operators leave it alone while this one answers them.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct ManagingOperator {
+    /// The namespace of its Lease, which is usually where it is installed.
+    pub namespace: String,
+    /// Since when another operator has waited for an answer. After five minutes, that one takes over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asked_at: Option<String>,
+    /// When it last answered another operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answered_at: Option<String>,
 }

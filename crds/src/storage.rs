@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of each member's volume. It can grow if the storage class allows it, but never shrink.
+    /// Size of each member's volume. It can grow if the storage class allows it, but never shrink. An increase that no
+    /// volume claim has accepted can be taken back.
     #[serde(default = "default_size")]
     #[x_kube(
         validation = Rule::new("isQuantity(self)").message("must be a quantity: 8Gi"),
-        validation = Rule::new("!isQuantity(self) || quantity(self).compareTo(quantity('64Mi')) >= 0").message("must be at least 64Mi"),
-        validation = Rule::new("!isQuantity(self) || !isQuantity(oldSelf) || quantity(self).compareTo(quantity(oldSelf)) >= 0").message("volumes cannot shrink: create a new cluster and restore a backup to it")
+        validation = Rule::new("!isQuantity(self) || quantity(self).compareTo(quantity('64Mi')) >= 0").message("must be at least 64Mi")
     )]
     #[schemars(length(min = 1, max = 32))]
     pub size: String,

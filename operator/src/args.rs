@@ -124,6 +124,7 @@ impl Run {
         let domain = self.cluster_domain.clone().or_else(|| domain_in(resolv_conf));
         let default = OperatorSettings::default();
         OperatorSettings {
+            namespace: self.lease_namespace.clone(),
             member_image: self.member_image(),
             operator_image: self.operator_image.clone().filter(|image| !image.is_empty()),
             cluster_domain: domain.unwrap_or(default.cluster_domain),

@@ -63,6 +63,8 @@ pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 /// Settings from the command line.
 #[derive(Clone, Debug)]
 pub struct OperatorSettings {
+    /// The namespace of the Lease, which distinguishes installations. Without one, the operator manages every cluster.
+    pub namespace: Option<String>,
     /// Image of members whose EtcdCluster names none. It belongs to the same release as the operator.
     pub member_image: Option<String>,
     /// The operator's own image. Without it backups, restores and quorum recoveries are refused.
@@ -86,6 +88,7 @@ pub struct OperatorSettings {
 impl Default for OperatorSettings {
     fn default() -> Self {
         Self {
+            namespace: None,
             member_image: None,
             operator_image: None,
             cluster_domain: "cluster.local".into(),

@@ -2,6 +2,7 @@
 //! periodically. Clusters are also reconciled after changes that the poller noticed.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -22,6 +23,7 @@ use tokio::task::JoinSet;
 
 use super::health::Readiness;
 use super::object_controller::{Guarded, Managed, Scope, key_of};
+use super::own_clusters::OwnClusters;
 use super::poller::{ClusterKey, Poller};
 use super::watches::{
     all, cluster_of, labelled, managed, of_changed_cluster, of_role, of_secret, owner, owner_or_cluster, schedule_of,
@@ -29,7 +31,7 @@ use super::watches::{
 };
 use crate::args::Run;
 use crate::context::Context;
-use crate::controllers::access;
+use crate::controllers::access::{self, AccessObject};
 use crate::controllers::cluster::Error;
 use crate::controllers::schedule::summary;
 use crate::controllers::{backup, cluster, maintenance, schedule};
@@ -61,8 +63,9 @@ pub async fn run(context: Arc<Context>, args: Run, readiness: Readiness, stop: w
             concurrency: args.concurrency,
             stop: stop.clone(),
         };
-        stores.push(run_clusters(&scope, &mut running, &known, &readiness, changed));
-        run_others(&scope, &mut running, &gone);
+        let own = run_clusters(&scope, &mut running, &known, &readiness, changed);
+        run_others(&scope, &mut running, &own, &gone);
+        stores.push(own.store);
     }
     background.spawn(update_summaries(context.clone(), deleted));
     background.spawn(poll(context.clone(), args.health_interval, senders));
@@ -83,11 +86,12 @@ fn run_clusters(
     known: &Known,
     readiness: &Readiness,
     changed: mpsc::Receiver<ClusterKey>,
-) -> Store<Guarded<EtcdCluster>> {
-    let (known, readiness, mut is_synced) = (known.clone(), readiness.clone(), false);
+) -> OwnClusters {
+    let is_synced = Arc::<AtomicBool>::default();
+    let (known, readiness, synced) = (known.clone(), readiness.clone(), is_synced.clone());
     // The store's own signal reaches only the last of several waiters, and that must be the controller.
     let clusters = scope.controller(move |event| {
-        if matches!(event, watcher::Event::InitDone) && !std::mem::replace(&mut is_synced, true) {
+        if matches!(event, watcher::Event::InitDone) && !synced.swap(true, Ordering::Release) {
             readiness.store_synced();
         }
     });
@@ -101,7 +105,7 @@ fn run_clusters(
         .watches(all(), using_secret(store.clone()))
         .triggered_by(changed);
     running.spawn(clusters.run(move |cluster, context| reconcile_cluster(cluster, context, known.clone())));
-    store
+    OwnClusters { store, is_synced }
 }
 
 async fn reconcile_cluster(cluster: Arc<EtcdCluster>, context: Arc<Context>, known: Known) -> Result<Action, Error> {
@@ -117,19 +121,25 @@ async fn reconcile_cluster(cluster: Arc<EtcdCluster>, context: Arc<Context>, kno
     result
 }
 
-fn run_others(scope: &Scope, running: &mut JoinSet<()>, gone: &mpsc::Sender<ClusterKey>) {
+fn run_others(scope: &Scope, running: &mut JoinSet<()>, own: &OwnClusters, gone: &mpsc::Sender<ClusterKey>) {
     let deleted = report_deleted(gone, |backup: &EtcdBackup| &backup.spec.cluster_ref.name);
     let backups = scope.controller(deleted).watches(managed(), owner::<_, Job>);
-    running.spawn(backups.run(backup::reconcile));
+    running.spawn(backups.run(own.only(|one: &EtcdBackup| &one.spec.cluster_ref.name, backup::reconcile)));
     let deleted = report_deleted(gone, |one: &EtcdBackupSchedule| &one.spec.template.cluster_ref.name);
     let schedules = scope
         .controller(deleted)
         .watches(managed(), owner::<_, Job>)
         .watches(labelled(SCHEDULE), schedule_of);
-    running.spawn(schedules.run(schedule::reconcile));
+    running.spawn(schedules.run(own.only(
+        |one: &EtcdBackupSchedule| &one.spec.template.cluster_ref.name,
+        schedule::reconcile,
+    )));
 
     let defragmentations = scope.controller(|_| {});
-    running.spawn(defragmentations.run(maintenance::defragmentation::reconcile));
+    running.spawn(defragmentations.run(own.only(
+        |one: &EtcdDefragmentation| &one.spec.cluster_ref.name,
+        maintenance::defragmentation::reconcile,
+    )));
     // Deleted users and roles trigger a reconcile as well, because it removes them from etcd.
     let mut clusters = scope
         .controller(|_| {})
@@ -137,18 +147,25 @@ fn run_others(scope: &Scope, running: &mut JoinSet<()>, gone: &mpsc::Sender<Clus
         .watches(all(), cluster_of::<EtcdUser>)
         .watches(all(), cluster_of::<EtcdRole>);
     clusters.is_second = true;
-    running.spawn(clusters.run(maintenance::cluster::reconcile));
+    running.spawn(clusters.run(own.only(
+        |one: &EtcdCluster| one.metadata.name.as_deref().unwrap_or_default(),
+        maintenance::cluster::reconcile,
+    )));
 
     let roles = scope.controller::<EtcdRole>(|_| {});
     let changed = of_changed_cluster(roles.store.clone());
-    running.spawn(roles.watches(all(), changed).run(access::reconcile));
+    running.spawn(
+        roles
+            .watches(all(), changed)
+            .run(own.only(EtcdRole::cluster_name, access::reconcile)),
+    );
     let users = scope.controller::<EtcdUser>(|_| {});
     let store = users.store.clone();
     let users = users
         .watches(all(), of_changed_cluster(store.clone()))
         .watches(all(), of_secret(store.clone()))
         .watches(all(), of_role(store));
-    running.spawn(users.run(access::reconcile));
+    running.spawn(users.run(own.only(EtcdUser::cluster_name, access::reconcile)));
 }
 
 /// Reports the cluster of each deleted object.

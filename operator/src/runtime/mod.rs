@@ -11,6 +11,7 @@ mod leader;
 pub mod metrics;
 pub mod object_controller;
 pub mod objects;
+mod own_clusters;
 pub mod poller;
 pub mod refusals;
 pub mod telemetry;
@@ -67,7 +68,10 @@ async fn run_operator(args: Run) -> Result<()> {
 
 fn context(args: &Run, client: Client, identity: &str) -> Context {
     let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    let settings = args.settings(&resolv_conf);
+    let mut settings = args.settings(&resolv_conf);
+    settings
+        .namespace
+        .get_or_insert_with(|| client.default_namespace().into());
     tracing::info!(?settings, version = env!("CARGO_PKG_VERSION"), "starting");
     Context {
         etcd: Arc::new(MemberClient::default()),

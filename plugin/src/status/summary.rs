@@ -131,7 +131,10 @@ fn under_way(status: &EtcdClusterStatus) -> Vec<String> {
                 .as_ref()
                 .map(|what| format!(", blocked: {what}"))
                 .unwrap_or_default();
-            format!("rollout from {} to {}: {}{blocked}", one.from, one.to, one.progress)
+            match one.from == one.to {
+                true => format!("rollout of a new configuration: {}{blocked}", one.progress),
+                false => format!("rollout from {} to {}: {}{blocked}", one.from, one.to, one.progress),
+            }
         });
     let restore = status
         .restore

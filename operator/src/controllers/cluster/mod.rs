@@ -14,6 +14,7 @@ pub mod desired;
 mod error;
 mod evidence;
 pub mod observe;
+pub mod ownership;
 pub mod plan;
 pub mod pods;
 mod reconcile;

@@ -13,7 +13,7 @@ use super::observe::{self, Observed};
 use super::plan::{Phase, Plan, Step, are_caused_by_operator, ensure_running, plan};
 use super::secure::{self, CachedCertificates};
 use super::status::{self, SecurityState};
-use super::{Error, adoption, backup_first, children, restore};
+use super::{Error, adoption, backup_first, children, ownership, restore};
 use crate::context::Context;
 use crate::names::ObjectNames;
 use crate::problem::Problem;
@@ -25,6 +25,7 @@ use taffrail_etcd_client::EtcdSession;
 const STEPS_MAX: usize = 24;
 /// Requeue interval of a cluster with an unhealthy member, which may be due for replacement.
 const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(5);
+const CONFLICT_PAUSE: Duration = Duration::from_millis(200);
 
 /// Brings one cluster closer to its desired state.
 pub async fn reconcile(cluster: Arc<EtcdCluster>, context: Arc<Context>) -> Result<Action, Error> {
@@ -33,12 +34,18 @@ pub async fn reconcile(cluster: Arc<EtcdCluster>, context: Arc<Context>) -> Resu
         let Some(fresh) = read(&context, &cluster).await? else {
             return Ok(Action::await_change());
         };
+        let fresh = match ownership::claim(&context, fresh).await {
+            Ok(Some(own)) => own,
+            Ok(None) => return Ok(Action::requeue(ownership::FOREIGN_INTERVAL)),
+            Err(error) if error.is_conflict() => return Ok(Action::requeue(CONFLICT_PAUSE)),
+            Err(error) => return Err(error),
+        };
         let iteration = Iteration::observe(&context, fresh, step_number == 0, &mut cached_certificates).await?;
         match iteration.apply_step(&context).await {
             Ok(Some(requeue)) => return Ok(requeue),
             Ok(None) => {}
             // Somebody else has changed the object: start again from its new state.
-            Err(error) if error.is_conflict() => return Ok(Action::requeue(Duration::from_millis(200))),
+            Err(error) if error.is_conflict() => return Ok(Action::requeue(CONFLICT_PAUSE)),
             Err(error) => return Err(error),
         }
     }

@@ -17,8 +17,8 @@ use ConditionType::{
 use super::desired::DesiredState;
 use super::observe::{Observed, ObservedMember};
 use super::plan::{
-    PAUSED, Phase, Plan, Step, are_caused_by_operator, capacity_is_behind, describe_adoption, is_outdated,
-    is_quorum_lost, time_text, waiting_update,
+    PAUSED, Phase, Plan, Step, are_caused_by_operator, describe_adoption, is_outdated, is_quorum_lost, is_resizing,
+    largest_claim_size, time_text, waiting_update,
 };
 use super::{Error, pods};
 use crate::context::Context;
@@ -53,7 +53,9 @@ pub fn status(observed: &Observed, desired: &DesiredState, plan: &Plan, security
         ready: Some(format!("{healthy}/{}", observed.cluster.spec.replicas)),
         selector: Some(format!("{CLUSTER}={}", observed.names.cluster)),
         phase: Some(plan.phase.name().into()),
-        doing: (plan.step != Step::Nothing).then(|| plan.why.clone()),
+        doing: doing(observed, plan),
+        operator: before.operator.clone(),
+        volume_size: largest_claim_size(observed).map(str::to_owned),
         cluster_id: before.cluster_id.clone(),
         leader: observed.leader().map(|member| member.name().to_owned()),
         version: versions.map(|version| version.to_string()).or(before.version.clone()),
@@ -92,6 +94,18 @@ pub fn status(observed: &Observed, desired: &DesiredState, plan: &Plan, security
         access: before.access.clone(),
         auth_enabled: security.auth_enabled,
         conditions: conditions(observed, desired, plan, security, &before.conditions),
+    }
+}
+
+fn doing(observed: &Observed, plan: &Plan) -> Option<String> {
+    let rejected = observed
+        .problems
+        .iter()
+        .find(|problem| problem.reason == "RequestRejected");
+    match (&plan.step, rejected) {
+        (Step::Nothing, _) if plan.phase != Phase::Degraded => None,
+        (Step::Nothing | Step::Wait(_), _) | (_, None) => Some(plan.why.clone()),
+        (_, Some(rejected)) => Some(format!("{}: {}", plan.why, rejected.message)),
     }
 }
 
@@ -219,11 +233,6 @@ fn conditions(
         .filter(|member| was_healthy_before(member))
         .filter_map(describe_unhealthy)
         .collect();
-    let resizing = observed
-        .members
-        .iter()
-        .filter_map(|member| member.volume.as_ref())
-        .any(capacity_is_behind);
     let idle = plan.step == Step::Nothing;
     let why = plan.why.as_str();
     let lost = is_lost(observed, before);
@@ -253,7 +262,7 @@ fn conditions(
                 "the cluster has a quorum, or is expected to get it back by itself",
             ),
         },
-        match resizing {
+        match is_resizing(observed) {
             true => of(
                 StorageResizing,
                 true,

@@ -16,7 +16,7 @@ pub(super) async fn reconcile(
     let Some(authority) = authority(manager, surface).await? else {
         return Ok(None);
     };
-    manager.note(&format!("{}-ca", surface.word()), &authority.signing, authority.step);
+    manager.note(&authority_name(surface), &authority.signing, authority.step);
     let extra = &manager.source(surface).extra_names;
     let desired = subjects::member(&manager.names, surface, extra, manager.leaf_life(surface));
     let name = manager.names.member_secret(surface);
@@ -84,6 +84,7 @@ async fn authority(
         SecretLookup::Absent => {
             let stored = pki::first_authority(remaining_bundle(manager, surface).await?.as_deref(), &desired)?;
             manager.secrets.ensure(&name, None, stored.to_data()).await?;
+            report_if_replaced(manager, surface, &name).await;
             Ok(Some(stored))
         }
         SecretLookup::Foreign(problem) => {
@@ -103,6 +104,35 @@ async fn authority(
             }
         },
     }
+}
+
+fn authority_name(surface: Surface) -> String {
+    format!("{}-ca", surface.word())
+}
+
+async fn report_if_replaced(manager: &CertificateManager<'_>, surface: Surface, secret: &str) {
+    let (cluster, name) = (manager.cluster, authority_name(surface));
+    if !cluster
+        .status
+        .iter()
+        .any(|status| status.certificates.iter().any(|one| one.name == name))
+    {
+        return;
+    }
+    let consequence = match surface {
+        Surface::Client => format!(
+            "clients must read the Secret {} again",
+            manager.names.application_secret()
+        ),
+        Surface::Peer => "members get new certificates, and there is nothing to do".to_owned(),
+    };
+    let note = format!("the Secret {secret} was missing, so there is a new CA: {consequence}");
+    manager
+        .context
+        .outlets
+        .events
+        .warn(cluster, "CertificateAuthorityReplaced", &note)
+        .await;
 }
 
 fn unreadable(name: &str, flaw: &pki::Flaw) -> String {

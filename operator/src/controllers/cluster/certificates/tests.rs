@@ -344,3 +344,21 @@ async fn certificates_of_cert_manager_are_requested_and_awaited() {
     assert_eq!(world.pair("a-server"), world.pair("a-server-issued"));
     assert_eq!(world.pair("a-client"), world.pair("a-client-issued"));
 }
+
+#[tokio::test]
+async fn new_authority_is_reported_unless_it_is_the_first() {
+    let mut world = World::new(json!({}));
+    let mut context = world.context();
+    context.outlets.events = crate::runtime::events::EventRecorder::new(context.client.clone(), "test".into());
+    let secret = crate::names::ObjectNames::of(&world.cluster, "cluster.local").authority_secret(Surface::Client);
+    for expected in [0, 1] {
+        let certificates = reconcile(&context, &world.cluster, &world.trust).await.unwrap();
+        world.cluster.status.get_or_insert_default().certificates = certificates.statuses;
+        let requests = world.api_server.requests();
+        assert_eq!(
+            requests.iter().filter(|request| request.contains("/events")).count(),
+            expected
+        );
+        world.api_server.remove_secret(&secret);
+    }
+}

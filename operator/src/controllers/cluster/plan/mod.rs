@@ -44,7 +44,7 @@ pub use requests::time_text;
 pub use roll::is_outdated;
 pub use step::{Phase, Plan, Step};
 pub use updates::{are_caused_by_operator, wait as waiting_update};
-pub use volumes::capacity_is_behind;
+pub use volumes::{is_resizing, largest_claim_size};
 
 pub const PAUSED: &str = "spec.paused is true: the operator does not change or repair members";
 

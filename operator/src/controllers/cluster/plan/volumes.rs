@@ -9,8 +9,7 @@ use crate::controllers::cluster::observe::Observed;
 
 pub fn grow(observed: &Observed) -> Option<Plan> {
     let desired = &observed.cluster.spec.storage.size;
-    let claims = observed.members.iter().filter_map(|member| member.volume.as_ref());
-    let small = claims.into_iter().find(|claim| requested(claim) < bytes_of(desired))?;
+    let small = claims(observed).find(|claim| requested(claim) < bytes_of(desired))?;
     let step = Step::ExpandVolume {
         claim: small.name_any(),
         size: desired.clone(),
@@ -22,13 +21,32 @@ pub fn grow(observed: &Observed) -> Option<Plan> {
     ))
 }
 
-fn requested(claim: &PersistentVolumeClaim) -> Option<u64> {
+fn requested_size(claim: &PersistentVolumeClaim) -> Option<&str> {
     let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
-    bytes_of(&requests.get("storage")?.0)
+    Some(&requests.get("storage")?.0)
+}
+
+fn requested(claim: &PersistentVolumeClaim) -> Option<u64> {
+    bytes_of(requested_size(claim)?)
+}
+
+fn claims(observed: &Observed) -> impl Iterator<Item = &PersistentVolumeClaim> {
+    observed.members.iter().filter_map(|member| member.volume.as_ref())
+}
+
+pub fn largest_claim_size(observed: &Observed) -> Option<&str> {
+    claims(observed)
+        .filter_map(requested_size)
+        .max_by_key(|size| bytes_of(size))
+}
+
+/// Returns whether a claim or a volume is smaller than the spec says.
+pub fn is_resizing(observed: &Observed) -> bool {
+    grow(observed).is_some() || claims(observed).any(capacity_is_behind)
 }
 
 /// Returns whether the volume is still smaller than its claim requests.
-pub fn capacity_is_behind(claim: &PersistentVolumeClaim) -> bool {
+fn capacity_is_behind(claim: &PersistentVolumeClaim) -> bool {
     capacity(claim).is_some_and(|bytes| Some(bytes) < requested(claim))
 }
 
