@@ -40,7 +40,29 @@ pub fn reference() -> Result<String, serde_json::Error> {
         let definition = serde_json::to_value((kind.definition)())?;
         one_kind(&mut page, &definition);
     }
+    labels(&mut page);
     Ok(page)
+}
+
+/// Lists the constants of `labels.rs` with their comments.
+fn labels(page: &mut String) {
+    let (mut rows, mut comment, mut names) = (String::new(), String::new(), Vec::new());
+    for line in include_str!("labels.rs").lines() {
+        comment.push_str(line.strip_prefix("///").unwrap_or_default());
+        let constant = line
+            .strip_prefix("pub const ")
+            .and_then(|rest| rest.split_once(": &str = "));
+        if let Some((constant, name)) = constant.filter(|_| !comment.is_empty()) {
+            let name = name.trim_matches(['"', ';']);
+            let _ = writeln!(rows, "| `{name}` |{} |", std::mem::take(&mut comment));
+            names.push((format!("[`{constant}`]"), format!("`{name}`")));
+        }
+    }
+    let rows = names.iter().fold(rows, |rows, (link, name)| rows.replace(link, name));
+    let _ = write!(
+        page,
+        "\n## Labels and annotations\n\n| Name | Description |\n|---|---|\n{rows}"
+    );
 }
 
 /// A row of a table, and the rules to list below it.
@@ -49,6 +71,8 @@ struct TableRow {
     rows: String,
     rules: String,
     kind: String,
+    /// Objects of this kind whose fields are listed already, with their paths.
+    listed: Vec<(Value, String)>,
 }
 
 fn one_kind(page: &mut String, definition: &Value) {
@@ -62,9 +86,11 @@ fn one_kind(page: &mut String, definition: &Value) {
     let _ = writeln!(page, "\n## {kind}\n\n{title}{short}");
     let mut all_rules = String::new();
     rules(&mut all_rules, "", schema);
+    let mut listed = Vec::new();
     for section in ["spec", "status"] {
         let mut part = TableRow {
             kind: kind.to_owned(),
+            listed,
             ..TableRow::default()
         };
         let top = &schema["properties"][section];
@@ -76,6 +102,7 @@ fn one_kind(page: &mut String, definition: &Value) {
             part.rows
         );
         all_rules.push_str(&part.rules);
+        listed = part.listed;
     }
     if !all_rules.is_empty() {
         let _ = write!(
@@ -112,6 +139,7 @@ fn fields(part: &mut TableRow, path: &str, schema: &Value) {
         let _ = writeln!(part.rows, "| `{shown}` | {kind} | {default} | {bounds} | {said} |");
         if elsewhere.is_none() {
             rules(&mut part.rules, &full, field);
+            part.listed.push((contents(field), full.clone()));
             fields(part, &full, field);
             let items = &field["items"];
             if items.is_object() {
@@ -133,14 +161,30 @@ fn elsewhere(part: &TableRow, name: &str, field: &Value) -> Option<String> {
         return Some(format!("See {says}."));
     }
     let of_backups = find(&OF_BACKUPS).filter(|_| part.kind != "EtcdBackup");
-    of_backups.map(|says| format!("See {says} of [EtcdBackup](#etcdbackup-spec)."))
+    let own = contents(field);
+    let mut same = part.listed.iter().filter(|(listed, _)| *listed == own);
+    let of_backups = of_backups.map(|says| format!("See {says} of [EtcdBackup](#etcdbackup-spec)."));
+    of_backups.or_else(|| Some(format!("Same fields as `{}`.", same.next()?.1)))
+}
+
+fn contents(field: &Value) -> Value {
+    ["properties", "items", "required", "x-kubernetes-validations"]
+        .iter()
+        .map(|key| field[key].clone())
+        .collect()
 }
 
 fn rules(into: &mut String, path: &str, schema: &Value) {
     for rule in schema["x-kubernetes-validations"].as_array().into_iter().flatten() {
         let on_change = rule["rule"].as_str().is_some_and(|rule| rule.contains("oldSelf"));
         let when = if on_change { "On change: " } else { "" };
-        let path = if path.is_empty() { "the object" } else { path };
+        let path = if path.is_empty() {
+            rule["fieldPath"]
+                .as_str()
+                .map_or("the object", |field| field.trim_start_matches('.'))
+        } else {
+            path
+        };
         let _ = writeln!(into, "| `{path}` | {when}{} |", text(&rule["message"]));
     }
 }

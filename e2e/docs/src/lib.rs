@@ -9,4 +9,4 @@ mod pages;
 pub use commands::{Command, commands};
 pub use links::{Link, anchor, links};
 pub use manifests::{Manifest, manifests};
-pub use pages::{Block, Page, pages, root, user_pages};
+pub use pages::{Block, Page, files, pages, root, user_pages};

@@ -27,8 +27,13 @@ pub fn root() -> PathBuf {
 
 /// Returns all pages of the repository, sorted by path.
 pub fn pages() -> Vec<Page> {
+    files("", ".md")
+}
+
+/// Returns the files below a folder of the repository whose names end like this, sorted by path.
+pub fn files(folder: &str, ending: &str) -> Vec<Page> {
     let mut paths = Vec::new();
-    walk(&root(), &mut paths);
+    walk(&root().join(folder), ending, &mut paths);
     paths.sort();
     let page = |path: PathBuf| Page {
         text: std::fs::read_to_string(&path).unwrap_or_default(),
@@ -37,13 +42,13 @@ pub fn pages() -> Vec<Page> {
     paths.into_iter().map(page).collect()
 }
 
-fn walk(folder: &Path, into: &mut Vec<PathBuf>) {
+fn walk(folder: &Path, ending: &str, into: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
         let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
         if is_folder && !EXCLUDED_FOLDERS.contains(&name.as_str()) {
-            walk(&path, into);
-        } else if !is_folder && name.ends_with(".md") {
+            walk(&path, ending, into);
+        } else if !is_folder && name.ends_with(ending) {
             into.push(path);
         }
     }
