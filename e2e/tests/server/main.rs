@@ -22,6 +22,7 @@ mod maintenance;
 mod metrics;
 mod migration;
 mod profiles;
+mod random_requests;
 mod range_stream;
 mod recorded_changes;
 mod released;

@@ -28,11 +28,14 @@ pub(super) fn put(writer: &mut Writer, request: &PutRequest, events: &mut Vec<Ev
 
 /// Returns why a put would be refused. Runs before anything is written.
 pub(super) fn check_put(writer: &Writer, request: &PutRequest) -> Result<Result<(), ApplyError>, StoreFailure> {
+    if let Err(refused) = check_lease(writer, request)? {
+        return Ok(Err(refused));
+    }
     let keeps = request.ignore_value || request.ignore_lease;
     if keeps && writer.record(&request.key)?.is_none() {
         return Ok(Err(KeyNotFound.into()));
     }
-    Ok(check_lease(writer, request)?.and_then(|()| check_key(request)))
+    Ok(check_key(request))
 }
 
 fn check_lease(writer: &Writer, request: &PutRequest) -> Result<Result<(), ApplyError>, StoreFailure> {

@@ -293,8 +293,8 @@ impl Work<'_> {
             match &op.request {
                 Some(Request::RequestRange(range)) => self.check_range(range)?,
                 Some(Request::RequestPut(put)) => {
-                    self.check_kept(put)?;
                     self.check_lease(put)?;
+                    self.check_kept(put)?;
                 }
                 Some(Request::RequestTxn(nested)) => self.check(nested, path)?,
                 _ => {}
