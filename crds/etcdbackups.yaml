@@ -75,7 +75,7 @@ spec:
                 properties:
                   identitySecretRef:
                     description: |-
-                      A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-1...`. Backups are also encrypted for them.
+                      A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-...`. Backups are also encrypted for them.
                       Verification and restore need it to decrypt.
                     nullable: true
                     properties:
@@ -88,15 +88,15 @@ spec:
                     - name
                     type: object
                   recipients:
-                    description: Public keys (`age1...`). The identity of any of them can decrypt the backup.
+                    description: Public keys (`age1pq1...` or classic `age1...`, not both). The identity of any of them can decrypt the backup.
                     items:
-                      maxLength: 62
+                      maxLength: 1959
                       type: string
                     maxItems: 16
                     type: array
                     x-kubernetes-validations:
-                    - message: 'recipients must be public age keys: age1 followed by 58 letters and digits'
-                      rule: self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$'))
+                    - message: 'recipients must be public age keys: age1 followed by 58 letters and digits, or age1pq1 followed by 1952'
+                      rule: self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$') || (size(one) == 1959 && one.matches('^age1pq1[02-9ac-hj-np-z]+$')))
                 type: object
                 x-kubernetes-validations:
                 - message: must have recipients or identitySecretRef
@@ -109,10 +109,18 @@ spec:
                     additionalProperties:
                       type: string
                     type: object
+                  httpsProxy:
+                    description: URL of a proxy for object stores with HTTPS, as in the variable HTTPS_PROXY. Members are reached directly.
+                    nullable: true
+                    type: string
                   labels:
                     additionalProperties:
                       type: string
                     type: object
+                  noProxy:
+                    description: Hosts and domains that are reached without the proxy, comma-separated, as in the variable NO_PROXY.
+                    nullable: true
+                    type: string
                   nodeSelector:
                     additionalProperties:
                       type: string

@@ -172,10 +172,18 @@ spec:
                             additionalProperties:
                               type: string
                             type: object
+                          httpsProxy:
+                            description: URL of a proxy for object stores with HTTPS, as in the variable HTTPS_PROXY. Members are reached directly.
+                            nullable: true
+                            type: string
                           labels:
                             additionalProperties:
                               type: string
                             type: object
+                          noProxy:
+                            description: Hosts and domains that are reached without the proxy, comma-separated, as in the variable NO_PROXY.
+                            nullable: true
+                            type: string
                           nodeSelector:
                             additionalProperties:
                               type: string
@@ -314,7 +322,7 @@ spec:
                                 properties:
                                   identitySecretRef:
                                     description: |-
-                                      A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-1...`. Backups are also encrypted for them.
+                                      A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-...`. Backups are also encrypted for them.
                                       Verification and restore need it to decrypt.
                                     nullable: true
                                     properties:
@@ -327,15 +335,15 @@ spec:
                                     - name
                                     type: object
                                   recipients:
-                                    description: Public keys (`age1...`). The identity of any of them can decrypt the backup.
+                                    description: Public keys (`age1pq1...` or classic `age1...`, not both). The identity of any of them can decrypt the backup.
                                     items:
-                                      maxLength: 62
+                                      maxLength: 1959
                                       type: string
                                     maxItems: 16
                                     type: array
                                     x-kubernetes-validations:
-                                    - message: 'recipients must be public age keys: age1 followed by 58 letters and digits'
-                                      rule: self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$'))
+                                    - message: 'recipients must be public age keys: age1 followed by 58 letters and digits, or age1pq1 followed by 1952'
+                                      rule: self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$') || (size(one) == 1959 && one.matches('^age1pq1[02-9ac-hj-np-z]+$')))
                                 type: object
                                 x-kubernetes-validations:
                                 - message: must have recipients or identitySecretRef
@@ -1546,7 +1554,9 @@ spec:
                     type: object
                   size:
                     default: 8Gi
-                    description: Size of each member's volume. It can grow if the storage class allows it, but never shrink.
+                    description: |-
+                      Size of each member's volume. It can grow if the storage class allows it, but never shrink. An increase that no
+                      volume claim has accepted can be taken back.
                     maxLength: 32
                     minLength: 1
                     type: string
@@ -1555,8 +1565,6 @@ spec:
                       rule: isQuantity(self)
                     - message: must be at least 64Mi
                       rule: '!isQuantity(self) || quantity(self).compareTo(quantity(''64Mi'')) >= 0'
-                    - message: 'volumes cannot shrink: create a new cluster and restore a backup to it'
-                      rule: '!isQuantity(self) || !isQuantity(oldSelf) || quantity(self).compareTo(quantity(oldSelf)) >= 0'
                 type: object
               tls:
                 default:
@@ -2158,6 +2166,24 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              operator:
+                description: The operator that manages this cluster. Other operators leave it alone while this one answers them.
+                nullable: true
+                properties:
+                  answeredAt:
+                    description: When it last answered another operator.
+                    nullable: true
+                    type: string
+                  askedAt:
+                    description: Since when another operator has waited for an answer. After five minutes, that one takes over.
+                    nullable: true
+                    type: string
+                  namespace:
+                    description: The namespace of its Lease, which is usually where it is installed.
+                    type: string
+                required:
+                - namespace
+                type: object
               phase:
                 description: |-
                   A summary in one word: Creating, Running, Scaling, Updating, Repairing, Degraded, Unavailable, Unreachable,
@@ -2398,7 +2424,7 @@ spec:
                         properties:
                           identitySecretRef:
                             description: |-
-                              A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-1...`. Backups are also encrypted for them.
+                              A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-...`. Backups are also encrypted for them.
                               Verification and restore need it to decrypt.
                             nullable: true
                             properties:
@@ -2411,15 +2437,15 @@ spec:
                             - name
                             type: object
                           recipients:
-                            description: Public keys (`age1...`). The identity of any of them can decrypt the backup.
+                            description: Public keys (`age1pq1...` or classic `age1...`, not both). The identity of any of them can decrypt the backup.
                             items:
-                              maxLength: 62
+                              maxLength: 1959
                               type: string
                             maxItems: 16
                             type: array
                             x-kubernetes-validations:
-                            - message: 'recipients must be public age keys: age1 followed by 58 letters and digits'
-                              rule: self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$'))
+                            - message: 'recipients must be public age keys: age1 followed by 58 letters and digits, or age1pq1 followed by 1952'
+                              rule: self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$') || (size(one) == 1959 && one.matches('^age1pq1[02-9ac-hj-np-z]+$')))
                         type: object
                         x-kubernetes-validations:
                         - message: must have recipients or identitySecretRef
@@ -2605,10 +2631,18 @@ spec:
                         additionalProperties:
                           type: string
                         type: object
+                      httpsProxy:
+                        description: URL of a proxy for object stores with HTTPS, as in the variable HTTPS_PROXY. Members are reached directly.
+                        nullable: true
+                        type: string
                       labels:
                         additionalProperties:
                           type: string
                         type: object
+                      noProxy:
+                        description: Hosts and domains that are reached without the proxy, comma-separated, as in the variable NO_PROXY.
+                        nullable: true
+                        type: string
                       nodeSelector:
                         additionalProperties:
                           type: string
@@ -2792,6 +2826,11 @@ spec:
                 description: The lowest version that any member runs.
                 nullable: true
                 type: string
+              volumeSize:
+                description: The largest size that a member's volume claim requests. `spec.storage.size` can be lowered to this.
+                maxLength: 32
+                nullable: true
+                type: string
             type: object
         required:
         - spec
@@ -2800,6 +2839,9 @@ spec:
         x-kubernetes-validations:
         - message: 'the name is used in DNS names: it may have at most 40 letters, digits and dashes, and must begin with a letter'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') && size(self.metadata.name) <= 40
+        - fieldPath: .spec.storage.size
+          message: 'volumes cannot shrink: create a new cluster and restore a backup to it'
+          rule: '!isQuantity(self.spec.storage.size) || !isQuantity(oldSelf.spec.storage.size) || quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(oldSelf.status) && has(oldSelf.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.volumeSize)) >= 0)'
     served: true
     storage: true
     subresources:
