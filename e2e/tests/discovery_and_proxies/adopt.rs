@@ -565,3 +565,35 @@ async fn leases_that_are_granted_again_and_deletions_larger_than_a_request_are_c
     assert_eq!(new.time_to_live(1).await.granted_ttl, 3_000);
     assert_eq!(new.range(everything()).await.kvs, old.range(everything()).await.kvs);
 }
+
+/// Deletions are copied one at a time, so the new cluster only gets level if the clients have to wait for it.
+#[tokio::test]
+async fn clients_go_on_more_slowly_if_the_new_cluster_cannot_follow() {
+    // etcd, if it is built: it sends each revision in a message of its own.
+    let clusters = clusters(&programs().into_iter().take(2).next_back().unwrap()).await;
+    let switch = tempfile::NamedTempFile::new().unwrap();
+    let address = format!("127.0.0.1:{}", ports::free());
+    let adopt = clusters.adopt(&[
+        &format!("--switch-file={}", switch.path().display()),
+        &format!("--listen-addr={address}"),
+    ]);
+    adopt.until_logged("the new cluster is level").await;
+    let client = &Client::new(address);
+    let writers = futures::future::join_all((0..64).map(|number| async move {
+        let key = format!("queue/{number}");
+        loop {
+            client.put(put(key.clone(), "v")).await;
+            assert_eq!(client.delete(delete(key.clone())).await.deleted, 1);
+        }
+    }));
+    let switched = async {
+        let is_busy = async || revision(&clusters.old.status().await.header) > 500;
+        wait::until("the clients write", is_busy).await;
+        std::fs::write(&switch, "now").unwrap();
+        adopt.until_logged(SWITCHED).await;
+    };
+    tokio::select! {
+        () = switched => {}
+        _ = writers => unreachable!(),
+    }
+}

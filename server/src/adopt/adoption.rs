@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Error, Result, anyhow, ensure};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout, timeout_at};
 
 use super::Clusters;
 use super::cluster::Cluster;
@@ -32,6 +32,8 @@ const SWITCH_RETRY_PAUSE: Duration = Duration::from_secs(10);
 const QUEUE_MESSAGES_MAX: usize = 64;
 /// The same while clients have to wait for the copies.
 const HELD_MESSAGES_MAX: usize = 16;
+/// While clients are slowed down, changes are copied for this long before their calls get the next turn.
+const HOLD: Duration = Duration::from_millis(500);
 
 pub struct Adoption<'a> {
     clusters: &'a Clusters,
@@ -115,15 +117,14 @@ impl<'a> Adoption<'a> {
             };
             tokio::select! {
                 changes = next_batch(&mut self.changes, messages_max) => {
-                    let _held = match slowed {
+                    let held = match slowed {
                         Some(proxy) => Some(MovableProxy::hold(proxy, OPEN_CALLS_MAX).await),
                         None => None,
                     };
-                    for part in changes?.chunks(REVISIONS_BETWEEN_REPORTS) {
-                        self.copy(part).await?;
-                        if self.reported.at.elapsed() >= REPORT_INTERVAL {
-                            self.check().await?;
-                        }
+                    let until = Instant::now() + HOLD;
+                    self.copy_and_report(&changes?).await?;
+                    if held.is_some() && self.catch_up(until).await? && Instant::now() >= self.not_before {
+                        return Ok(());
                     }
                 }
                 () = confirmation.given(), if !is_confirmed => {
@@ -149,6 +150,30 @@ impl<'a> Adoption<'a> {
                 }
             }
         }
+    }
+
+    /// Returns whether the new cluster got level in time. Each client writes once between two holds, so a fixed number of
+    /// changes for each hold would be too few for some number of clients.
+    async fn catch_up(&mut self, until: Instant) -> Result<bool> {
+        let Ok(Ok(last)) = timeout_at(until, self.clusters.old.revision()).await else {
+            return Ok(false);
+        };
+        while self.copied < last && Instant::now() < until {
+            if let Ok(changes) = timeout_at(until, next_batch(&mut self.changes, HELD_MESSAGES_MAX)).await {
+                self.copy_and_report(&changes?).await?;
+            }
+        }
+        Ok(self.copied >= last)
+    }
+
+    async fn copy_and_report(&mut self, revisions: &[Revision]) -> Result<()> {
+        for part in revisions.chunks(REVISIONS_BETWEEN_REPORTS) {
+            self.copy(part).await?;
+            if self.reported.at.elapsed() >= REPORT_INTERVAL {
+                self.check().await?;
+            }
+        }
+        Ok(())
     }
 
     /// After a switch that was undone, some changes that were being copied may have arrived.
