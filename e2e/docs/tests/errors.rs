@@ -35,8 +35,8 @@ fn every_error_text_of_members_is_on_the_page_about_errors() {
 /// Words in the operator's code that look like reasons, but are other values.
 const NO_REASONS: &str = "Always BeforeQuorumRecovery Certificate ClusterIP ClusterRole ContainerCreating \
     CreateContainerConfigError DisruptionTarget ErrImageNeverPull FailJob FallbackToLogsOnError InvalidImageName Never \
-    OnFailure OnRootMismatch Opaque Pod PodInitializing PodScheduled ReadWriteOnce Recreate RetentionApplied Role \
-    RuntimeDefault ScheduleAnyway ServiceAccount";
+    OnFailure OnRootMismatch Opaque Pod PodDisruptionBudget PodInitializing PodScheduled ReadWriteOnce Recreate \
+    RetentionApplied Role RuntimeDefault ScheduleAnyway ServiceAccount";
 
 fn is_camel_case(word: &str) -> bool {
     matches!(word.as_bytes(), [b'A'..=b'Z', b'a'..=b'z', rest @ ..] if rest.iter().all(u8::is_ascii_alphabetic))

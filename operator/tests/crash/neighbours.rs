@@ -22,7 +22,8 @@ fn second_operator_restarts_nothing_until_the_first_is_gone() {
                 world.pods_deleted(),
             )
         };
-        let (writes, deleted) = (world.state().writes, state().1);
+        let writes = world.state().writes;
+        let deleted = world.pods_deleted();
         for _ in 0..12 * 12 {
             first.reconcile().await;
             second.ticks(1).await;
