@@ -579,7 +579,7 @@ async fn clients_go_on_more_slowly_if_the_new_cluster_cannot_follow() {
     ]);
     adopt.until_logged("the new cluster is level").await;
     let client = &Client::new(address);
-    let writers = futures::future::join_all((0..64).map(|number| async move {
+    let writers = futures::future::join_all((0..32).map(|number| async move {
         let key = format!("queue/{number}");
         loop {
             client.put(put(key.clone(), "v")).await;
@@ -587,10 +587,19 @@ async fn clients_go_on_more_slowly_if_the_new_cluster_cannot_follow() {
         }
     }));
     let switched = async {
-        let is_busy = async || revision(&clusters.old.status().await.header) > 500;
-        wait::until("the clients write", is_busy).await;
+        let last = async |member: &Member| revision(&member.status().await.header);
+        let behind = async || last(&clusters.old).await - last(&clusters.new).await;
+        let is_switched = || adopt.log().contains(SWITCHED);
+        wait::until("the clients write", async || last(&clusters.old).await > 500).await;
         std::fs::write(&switch, "now").unwrap();
-        adopt.until_logged(SWITCHED).await;
+        wait::until("the clients wait", async || {
+            is_switched() || adopt.log().contains("slowing them down")
+        })
+        .await;
+        while !is_switched() {
+            let goal = behind().await - 200;
+            wait::until("the distance shrinks", async || is_switched() || behind().await < goal).await;
+        }
     };
     tokio::select! {
         () = switched => {}

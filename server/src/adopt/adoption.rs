@@ -32,8 +32,10 @@ const SWITCH_RETRY_PAUSE: Duration = Duration::from_secs(10);
 const QUEUE_MESSAGES_MAX: usize = 64;
 /// The same while clients have to wait for the copies.
 const HELD_MESSAGES_MAX: usize = 16;
-/// While clients are slowed down, changes are copied for this long before their calls get the next turn.
-const HOLD: Duration = Duration::from_millis(500);
+/// While clients are slowed down, changes are copied for this long before their calls get the next turn. It grows as long
+/// as the distance does.
+const HOLD_MIN: Duration = Duration::from_millis(500);
+const HOLD_MAX: Duration = Duration::from_secs(2);
 
 pub struct Adoption<'a> {
     clusters: &'a Clusters,
@@ -108,6 +110,7 @@ impl<'a> Adoption<'a> {
         let (mut is_confirmed, mut behind) = (false, i64::MAX);
         // Set if clients write faster than the new cluster can follow.
         let mut slowed = None;
+        let mut hold = Duration::ZERO;
         self.start_copying().await;
         loop {
             let messages_max = if slowed.is_some() {
@@ -121,7 +124,7 @@ impl<'a> Adoption<'a> {
                         Some(proxy) => Some(MovableProxy::hold(proxy, OPEN_CALLS_MAX).await),
                         None => None,
                     };
-                    let until = Instant::now() + HOLD;
+                    let until = Instant::now() + hold;
                     self.copy_and_report(&changes?).await?;
                     if held.is_some() && self.catch_up(until).await? && Instant::now() >= self.not_before {
                         return Ok(());
@@ -143,9 +146,9 @@ impl<'a> Adoption<'a> {
                     if is_confirmed && is_level && Instant::now() >= self.not_before {
                         return Ok(());
                     }
-                    if is_confirmed && before > LEVEL_REVISIONS && behind >= before && slowed.is_none() {
+                    if is_confirmed && before > LEVEL_REVISIONS && behind >= before {
                         tracing::warn!(behind, "clients write faster than the new cluster can follow, slowing them down");
-                        slowed = proxy;
+                        (slowed, hold) = (proxy, (hold * 2).clamp(HOLD_MIN, HOLD_MAX));
                     }
                 }
             }
