@@ -124,12 +124,14 @@ impl MemberFacts {
     }
 
     /// Returns the members with corrupt data. Status reports their alarms as `memberID:NUMBER alarm:CORRUPT`.
+    /// The number of spaces differs between builds of etcd, and it leaves out the member 0.
     pub fn corrupt(&self) -> impl Iterator<Item = u64> {
-        let alarms = self
-            .errors
+        self.errors
             .iter()
-            .filter_map(|error| error.trim().strip_prefix("memberID:"));
-        alarms.filter_map(|alarm| alarm.strip_suffix(" alarm:CORRUPT")?.parse().ok())
+            .filter_map(|error| match error.trim().strip_suffix("alarm:CORRUPT")?.trim() {
+                "" => Some(0),
+                member => member.strip_prefix("memberID:")?.parse().ok(),
+            })
     }
 }
 
@@ -337,4 +339,22 @@ pub trait Etcd: Send + Sync {
 
 fn unsupported<T>() -> EtcdResult<T> {
     Err(EtcdError::Refused("not supported".into()))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn corrupt_members_are_found_however_etcd_prints_them() {
+        let errors = [
+            "memberID:1 alarm:CORRUPT ",
+            "memberID:2  alarm:CORRUPT",
+            "alarm:CORRUPT",
+            "memberID:3 alarm:NOSPACE",
+        ];
+        let facts = super::MemberFacts {
+            errors: errors.map(String::from).into(),
+            ..Default::default()
+        };
+        assert_eq!(facts.corrupt().collect::<Vec<_>>(), [1, 2, 0]);
+    }
 }
