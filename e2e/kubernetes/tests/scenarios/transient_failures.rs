@@ -8,6 +8,9 @@ use taffrail_e2e_kubernetes::{Cluster, Image, LoadTest, Machine, wait};
 use taffrail_proto::etcdserverpb::{AlarmRequest, AlarmType};
 
 const REPLACE_AFTER: Duration = Duration::from_secs(15);
+/// Longer than one restart, for which the kubelet may wait 8 s and then 15 s for its next look at the pod. Shorter than all
+/// restarts together.
+const REPLACE_CRASHED_AFTER: Duration = Duration::from_secs(35);
 /// Shorter than the time after which the kubelet restarts an unresponsive container.
 const HANG_TIME: Duration = Duration::from_secs(12);
 /// One more than the crashes after which a member is replaced if it was never healthy in between.
@@ -30,6 +33,7 @@ async fn crash_and_recover(cluster: &Cluster, member: &str) {
     let Some(machine) = Machine::or_skip("killing a member") else {
         return;
     };
+    replace_after(cluster, REPLACE_CRASHED_AFTER).await;
     for _ in 0..CRASHES {
         machine.signal(cluster, member, "KILL").await;
         cluster
@@ -37,6 +41,14 @@ async fn crash_and_recover(cluster: &Cluster, member: &str) {
             .await;
         cluster.wait_until_settled().await;
     }
+    replace_after(cluster, REPLACE_AFTER).await;
+}
+
+async fn replace_after(cluster: &Cluster, time: Duration) {
+    cluster
+        .update(json!({"repair": {"replaceAfterSeconds": time.as_secs()}}))
+        .await;
+    cluster.wait_until_settled().await;
 }
 
 /// Raises the alarm that etcd raises if data differ and it cannot tell which are wrong. Here they do not differ.
