@@ -38,10 +38,10 @@ def login_files():
     docker = pathlib.Path(environment.get("DOCKER_CONFIG", home / ".docker")) / "config.json"
     runtime = pathlib.Path(environment.get("XDG_RUNTIME_DIR", f"/run/user/{os.getuid()}")) / "containers/auth.json"
     own = [pathlib.Path(environment["REGISTRY_AUTH_FILE"])] if "REGISTRY_AUTH_FILE" in environment else []
-    return [*own, docker, runtime, home / ".config/containers/auth.json"]
+    return [*own, docker, runtime, pathlib.Path(f"/run/containers/{os.getuid()}/auth.json"), home / ".config/containers/auth.json"]
 
 
-def login(host):
+def login(host, repository):
     """Returns the user's name and password for a registry, or None. `<token>` as the name stands for an identity token."""
     for path in login_files():
         try:
@@ -50,7 +50,7 @@ def login(host):
             continue
         helper = config.get("credHelpers", {}).get(host) or config.get("credsStore")
         found = login_from_helper(helper, host) if helper else None
-        if found := found or login_from_file(config.get("auths", {}), host):
+        if found := found or login_from_file(config.get("auths", {}), host, repository):
             return found
     return None
 
@@ -66,10 +66,10 @@ def login_from_helper(helper, host):
         return None
 
 
-def login_from_file(logins, host):
-    for server, entry in logins.items():
-        # docker writes URLs for some registries, and podman may add a path.
-        if server == host or urllib.parse.urlsplit(server).netloc == host or (host, server) == ("docker.io", DOCKER_HUB):
+def login_from_file(logins, host, repository):
+    for server, entry in sorted(logins.items(), key=lambda item: ("://" in item[0], -len(item[0]))):
+        # docker writes URLs for some registries, and podman may add a path. The longest one counts.
+        if f"{host}/{repository}/".startswith(f"{server}/") or urllib.parse.urlsplit(server).netloc == host or (host, server) == ("docker.io", DOCKER_HUB):
             if entry.get("identitytoken"):
                 return "<token>", entry["identitytoken"]
             if entry.get("auth"):
@@ -198,7 +198,7 @@ def descriptor(media_type, content):
 def push(reference, archives):
     """Pushes one image, built for one or several platforms. Returns the digest, and the bytes to pull for each platform."""
     host, path, tag = split(reference)
-    repository = Repository(host, path, login(host))
+    repository = Repository(host, path, login(host, path))
     if len(archives) == 1:
         entry, size = repository.push_image(tag, archives[0])
         return entry["digest"], [size]

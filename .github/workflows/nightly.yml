@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [everything, simulation, readme, release, kubernetes_versions, benchmark]
+        part: [everything, simulation, readme, release, kubernetes_versions, stores, benchmark]
     name: ${{ matrix.part }}
     runs-on: ubuntu-24.04
     timeout-minutes: 350
@@ -24,5 +24,7 @@ jobs:
         with:
           go-version: stable
           cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.part == 'stores'
       # The tests start nodes of Kubernetes and networks of their own.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" "GITHUB_STEP_SUMMARY=$GITHUB_STEP_SUMMARY" .ci/nightly ${{ matrix.part }}

@@ -91,6 +91,9 @@ pub struct BackupPod {
     /// Hosts and domains that are reached without the proxy, comma-separated, as in the variable NO_PROXY.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_proxy: Option<String>,
+    /// An SELinux level such as `s0:c100,c200`. Pods that use one volume at the same time need the same one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub se_linux_level: Option<String>,
 }
 
 /// The state of a backup.

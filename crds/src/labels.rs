@@ -44,6 +44,8 @@ pub const RESTARTED_FOR: &str = "etcd.taffrail.dev/restarted-for";
 pub const KEPT: &str = "etcd.taffrail.dev/kept";
 /// Label of an EtcdBackup: the EtcdBackupSchedule that created it.
 pub const SCHEDULE: &str = "etcd.taffrail.dev/schedule";
+/// Label of EtcdBackups that a schedule has created: the name of their cluster.
+pub const BACKED_UP: &str = "etcd.taffrail.dev/backed-up";
 /// Label of Jobs and pods: UID of the EtcdBackup, EtcdBackupSchedule or EtcdCluster that they work for.
 pub const WORK_OF: &str = "etcd.taffrail.dev/work-of";
 /// Together with [`WORK_OF`]: take, verify, prune, record or adopt.

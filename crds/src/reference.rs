@@ -7,22 +7,17 @@ use serde_json::Value;
 use crate::{GROUP, KINDS, VERSION};
 
 /// Fields that Kubernetes documents itself.
-const OF_KUBERNETES: [(&str, &str); 6] = [
-    ("imagePullSecrets", "`imagePullSecrets` of a Kubernetes PodSpec"),
-    ("affinity", "`affinity` of a Kubernetes PodSpec"),
-    ("resources", "`resources` of a Kubernetes container"),
-    ("tolerations", "`tolerations` of a Kubernetes PodSpec"),
-    (
-        "topologySpreadConstraints",
-        "`topologySpreadConstraints` of a Kubernetes PodSpec",
-    ),
-    (
-        "conditions",
-        "the Kubernetes API conventions: type, status, reason, message, lastTransitionTime",
-    ),
+const OF_KUBERNETES: [&str; 6] = [
+    "imagePullSecrets",
+    "affinity",
+    "resources",
+    "tolerations",
+    "topologySpreadConstraints",
+    "conditions",
 ];
 /// Fields with the same contents as those of an EtcdBackup.
-const OF_BACKUPS: [(&str, &str); 4] = [
+const OF_BACKUPS: [(&str, &str); 5] = [
+    ("artifact", "`status.artifact`"),
     ("template", "`spec`"),
     ("target", "`spec.target`"),
     ("encryption", "`spec.encryption`"),
@@ -34,7 +29,9 @@ pub fn reference() -> Result<String, serde_json::Error> {
     let mut page = format!(
         "# API reference\n\n<!-- Generated from the types in crds/src; do not edit. -->\n\nThe API version is \
          `{GROUP}/{VERSION}`. The API server rejects objects that violate a bound or a rule. You can leave out all \
-         fields that are not marked as required.\n"
+         fields that are not marked as required. Brackets give the bounds of a number, or of the length of a text, list or \
+         map. Times follow RFC 3339. A type in code style names a field with the same contents. Objects of Kubernetes \
+         have their usual fields. Defaults of 0 and false are left out.\n"
     );
     for kind in KINDS {
         let definition = serde_json::to_value((kind.definition)())?;
@@ -98,7 +95,7 @@ fn one_kind(page: &mut String, definition: &Value) {
         fields(&mut part, section, top);
         let _ = write!(
             page,
-            "\n### {kind} {section}\n\n| Field | Type | Default | Bounds | Description |\n|---|---|---|---|---|\n{}",
+            "\n### {kind} {section}\n\n| Field | Type | Description |\n|---|---|---|\n{}",
             part.rows
         );
         all_rules.push_str(&part.rules);
@@ -127,16 +124,18 @@ fn fields(part: &mut TableRow, path: &str, schema: &Value) {
             .map_or(full.as_str(), |(_, shown)| shown)
             .to_owned();
         let elsewhere = elsewhere(part, name, field);
-        let description = [text(&field["description"]), elsewhere.clone().unwrap_or_default()];
         let default = default_of(field, required.contains(&name.as_str()));
-        let (kind, bounds) = (type_of(field), bounds(field));
-        let said = description
-            .iter()
-            .filter(|text| !text.is_empty())
-            .cloned()
-            .collect::<Vec<_>>()
-            .join(" ");
-        let _ = writeln!(part.rows, "| `{shown}` | {kind} | {default} | {bounds} | {said} |");
+        let kind = format!(
+            "{}{}",
+            elsewhere.clone().unwrap_or_else(|| type_of(field)),
+            bounds(field)
+        );
+        let comma = if default.is_empty() { "" } else { ", " };
+        let _ = writeln!(
+            part.rows,
+            "| `{shown}` | {kind}{comma}{default} | {} |",
+            text(&field["description"])
+        );
         if elsewhere.is_none() {
             rules(&mut part.rules, &full, field);
             part.listed.push((contents(field), full.clone()));
@@ -153,18 +152,19 @@ fn fields(part: &mut TableRow, path: &str, schema: &Value) {
 /// Returns where the fields are documented, if not here.
 fn elsewhere(part: &TableRow, name: &str, field: &Value) -> Option<String> {
     let has_fields = field["properties"].is_object() || field["items"]["properties"].is_object();
-    let find = |table: &[(&str, &'static str)]| table.iter().find(|(key, _)| *key == name).map(|(_, says)| *says);
     if !has_fields {
         return None;
     }
-    if let Some(says) = find(&OF_KUBERNETES) {
-        return Some(format!("See {says}."));
+    if OF_KUBERNETES.contains(&name) {
+        return Some(format!("Kubernetes {}", type_of(field)));
     }
-    let of_backups = find(&OF_BACKUPS).filter(|_| part.kind != "EtcdBackup");
+    let of_backups = OF_BACKUPS
+        .iter()
+        .find(|(key, _)| *key == name && part.kind != "EtcdBackup");
     let own = contents(field);
     let mut same = part.listed.iter().filter(|(listed, _)| *listed == own);
-    let of_backups = of_backups.map(|says| format!("See {says} of [EtcdBackup](#etcdbackup-spec)."));
-    of_backups.or_else(|| Some(format!("Same fields as `{}`.", same.next()?.1)))
+    let of_backups = of_backups.map(|(_, path)| format!("[{path}](#etcdbackup)"));
+    of_backups.or_else(|| Some(format!("`{}`", same.next()?.1)))
 }
 
 fn contents(field: &Value) -> Value {
@@ -194,7 +194,11 @@ fn type_of(field: &Value) -> String {
     if field["x-kubernetes-int-or-string"] == true {
         return "integer or string".into();
     }
+    if let Some(values) = field["enum"].as_array() {
+        return values.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(", ");
+    }
     match (name(field).as_str(), &field["items"], &field["additionalProperties"]) {
+        ("array", items, _) if items["type"] == "object" => "list".into(),
         ("array", items, _) => format!("list of {}", name(items)),
         ("object", _, values) if values.is_object() => format!("map of {}", name(values)),
         (plain, ..) => plain.to_owned(),
@@ -206,30 +210,26 @@ fn default_of(field: &Value, required: bool) -> String {
     match &field["default"] {
         _ if required => "required".into(),
         Value::Null | Value::Object(_) => String::new(),
+        empty if *empty == 0 || *empty == false => String::new(),
         Value::String(words) if words.is_empty() => String::new(),
-        Value::String(words) => format!("`{words}`"),
-        other => format!("`{other}`"),
+        Value::String(words) => format!("default `{words}`"),
+        other => format!("default `{other}`"),
     }
 }
 
 fn bounds(field: &Value) -> String {
-    let mut all = Vec::new();
     // Schemas contain whole numbers as floating-point bounds.
-    let number = |key: &str| field[key].as_f64().map(|bound| bound.to_string());
-    let range = |least: &str, most: &str, of: &str| match (number(least), number(most)) {
-        (None, None) => None,
-        (Some(least), None) => Some(format!("at least {least}{of}")),
-        (None, Some(most)) => Some(format!("at most {most}{of}")),
-        (Some(least), Some(most)) => Some(format!("{least} to {most}{of}")),
+    let bound = |end: &str| {
+        ["imum", "Length", "Items", "Properties"]
+            .iter()
+            .find_map(|of| field[format!("{end}{of}")].as_f64())
     };
-    let values = field["enum"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let values: Vec<_> = values.map(|value| format!("`{value}`")).collect();
-    all.extend((!values.is_empty()).then(|| values.join(", ")));
-    all.extend(range("minimum", "maximum", ""));
-    all.extend(range("minLength", "maxLength", " characters"));
-    all.extend(range("minItems", "maxItems", " items"));
-    all.extend(range("minProperties", "maxProperties", " entries"));
-    all.join("; ")
+    match (bound("min"), bound("max")) {
+        (None, None) => String::new(),
+        (Some(least), None) => format!(" (≥{least})"),
+        (None, Some(most)) => format!(" (≤{most})"),
+        (Some(least), Some(most)) => format!(" ({least}–{most})"),
+    }
 }
 
 /// Returns one line without vertical bars, which would end a table cell.
@@ -238,6 +238,7 @@ fn text(value: &Value) -> String {
         .as_str()
         .unwrap_or_default()
         .replace('\n', " ")
+        .replace(" (RFC 3339)", "")
         .replace('|', "\\|")
 }
 
@@ -252,17 +253,17 @@ mod tests {
         let number = json!({"type": "integer", "default": 3, "minimum": 0, "maximum": 9.0});
         assert_eq!(
             (type_of(&number), default_of(&number, false), bounds(&number)),
-            ("integer".into(), "`3`".into(), "0 to 9".into())
+            ("integer".into(), "default `3`".into(), " (0–9)".into())
         );
         let list = json!({"type": "array", "items": {"type": "string"}, "maxItems": 2});
         assert_eq!(
             (type_of(&list), bounds(&list)),
-            ("list of string".into(), "at most 2 items".into())
+            ("list of string".into(), " (≤2)".into())
         );
         let word = json!({"type": "string", "enum": ["A", "B"], "default": "A"});
         assert_eq!(
-            (default_of(&word, false), bounds(&word)),
-            ("`A`".into(), "`A`, `B`".into())
+            (default_of(&word, false), type_of(&word)),
+            ("default `A`".into(), "A, B".into())
         );
         assert_eq!(default_of(&word, true), "required");
     }

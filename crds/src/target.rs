@@ -23,7 +23,7 @@ pub struct BackupTarget {
 }
 
 /// S3, or any compatible object store.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct S3Target {
     #[schemars(length(min = 3, max = 63))]
@@ -45,8 +45,16 @@ pub struct S3Target {
     /// Put the name of the bucket into the path of URLs instead of the host name. Many compatible stores require this.
     #[serde(default, skip_serializing_if = "is_false")]
     pub force_path_style: bool,
-    /// A Secret with `accessKeyId` and `secretAccessKey`, and optionally `sessionToken` and `ca.crt`. Absent: the pod's
-    /// identity is used (`serviceAccountName`).
+    /// Asks the store to encrypt each object, as some bucket policies demand: `AES256`, `aws:kms` or `aws:kms:dsse`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16), regex(pattern = "^(AES256|aws:kms|aws:kms:dsse)$"))]
+    pub server_side_encryption: Option<String>,
+    /// ID or ARN of the key for that. On its own, it means `aws:kms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 2048))]
+    pub kms_key_id: Option<String>,
+    /// A Secret with `accessKeyId` and `secretAccessKey`, and optionally `sessionToken` and `ca.crt`. Absent, or with
+    /// `ca.crt` alone: the pod's identity is used (`serviceAccountName`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<SecretRef>,
 }
@@ -86,7 +94,8 @@ pub struct AzureTarget {
     #[schemars(length(max = 512))]
     #[x_kube(validation = Rule::new("isURL(self) && (self.startsWith('http://') || self.startsWith('https://'))").message("must be a URL, for example https://account.blob.core.windows.net"))]
     pub endpoint: Option<String>,
-    /// A Secret with `accountKey` or `sasToken`. Absent: the pod's identity is used.
+    /// A Secret with `accountKey`, or `sasToken`, or `tenantId`, `clientId` and `clientSecret`. Absent: the pod's identity
+    /// is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<SecretRef>,
 }

@@ -166,11 +166,18 @@ impl Helper {
     pub async fn until_logged(&self, text: &str) {
         wait::until(text, async || self.log().contains(text)).await;
     }
+    pub fn kill(&mut self) {
+        self.process.kill();
+    }
     pub fn pause(&mut self) {
         self.process.pause();
     }
     pub fn resume(&mut self) {
         self.process.resume();
+    }
+    pub async fn terminate(self) -> Exit {
+        self.process.signal("TERM");
+        self.exit().await
     }
     /// Waits until the process ends by itself.
     pub async fn exit(mut self) -> Exit {

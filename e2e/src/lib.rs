@@ -20,6 +20,7 @@ pub mod ports;
 pub mod process;
 pub mod program;
 pub mod random;
+pub mod relay;
 pub mod requests;
 pub mod restore;
 pub mod users;
@@ -28,3 +29,8 @@ pub mod wait;
 pub use child::Exit;
 pub use client::Client;
 pub use member::{Member, MemberBuilder};
+
+/// Returns whether tests try all of their cases instead of a sample.
+pub fn is_thorough() -> bool {
+    std::env::var_os("THOROUGH").is_some()
+}

@@ -27,15 +27,19 @@ impl<T> Condition for Option<T> {
 }
 
 /// Polls until the condition holds. Panics after [`TIMEOUT`], naming `what` was waited for.
-pub async fn until<C: Condition>(what: &str, mut poll: impl AsyncFnMut() -> C) -> C::Output {
+pub async fn until<C: Condition>(what: &str, poll: impl AsyncFnMut() -> C) -> C::Output {
+    until_within(what, TIMEOUT, poll).await
+}
+
+pub async fn until_within<C: Condition>(what: &str, timeout: Duration, mut poll: impl AsyncFnMut() -> C) -> C::Output {
     let start = Instant::now();
     loop {
         if let Some(output) = poll().await.met() {
             return output;
         }
         assert!(
-            start.elapsed() < TIMEOUT,
-            "timed out after {TIMEOUT:?} waiting for {what}"
+            start.elapsed() < timeout,
+            "timed out after {timeout:?} waiting for {what}"
         );
         tokio::time::sleep(POLL).await;
     }

@@ -10,9 +10,10 @@ use taffrail_crds::{EtcdCluster, EtcdMember};
 
 use crate::controllers::access::AccessLocks;
 use crate::controllers::cluster::Error;
-use crate::controllers::cluster::plan::Plan;
+use crate::controllers::cluster::plan::{Plan, Step};
 use crate::controllers::schedule::Neighbours;
 use crate::defaults::{MemberDefaults, without_user_ids};
+use crate::names::ObjectNames;
 use crate::problem::{Problem, api_error_message};
 use crate::runtime::events::EventRecorder;
 use crate::runtime::fleet::Fleet;
@@ -150,7 +151,11 @@ impl Context {
             None => {
                 self.outlets.metrics.step_applied(plan.step.name());
                 if !plan.step.is_bookkeeping() {
-                    let member = plan.step.member().map(|name| member_reference(cluster, name));
+                    let member = match &plan.step {
+                        Step::CreateMember { serial, .. } => Some(ObjectNames::of(cluster, "").member(*serial)),
+                        step => step.member().map(str::to_owned),
+                    };
+                    let member = member.map(|name| member_reference(cluster, &name));
                     events.step(cluster, member, &plan.step, &plan.why).await;
                 }
             }

@@ -88,6 +88,11 @@ async fn spec(session: &Session, flags: &RestoreFlags, source: RestoreSource) ->
         }),
         ..Bootstrap::default()
     });
+    // These name objects of the other cluster.
+    spec.connection_secrets.clear();
+    if let Some(updates) = &mut spec.updates {
+        updates.backup_schedule = None;
+    }
     // Do not copy the pause of the other cluster.
     spec.paused = false;
     if let Some(replicas) = flags.replicas {

@@ -115,8 +115,11 @@ async fn request_roll_back(
     // A unique value, so that a repeated request for the same backup counts as a new one.
     let request = cluster.metadata.resource_version.clone();
     let until = until.map(ToString::to_string);
+    // With the ID, the request cannot match again once it is carried out. A failed roll-back has left none.
+    let id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
+    let accepted = id.map_or_else(|| name.clone(), |id| format!("{name}/{id}"));
     let annotations =
-        json!({ROLL_BACK_TO: to, ROLL_BACK_UNTIL: until, ROLL_BACK_REQUEST: request, ACCEPT_DATA_LOSS: name});
+        json!({ROLL_BACK_TO: to, ROLL_BACK_UNTIL: until, ROLL_BACK_REQUEST: request, ACCEPT_DATA_LOSS: accepted});
     let patch = json!({"metadata": {
         "uid": cluster.metadata.uid,
         "resourceVersion": cluster.metadata.resource_version,

@@ -87,6 +87,7 @@ impl TargetFlags {
             endpoint: self.s3_endpoint.clone(),
             force_path_style: self.s3_force_path_style,
             credentials_secret_ref: secret(&self.credentials),
+            ..S3Target::default()
         }
     }
 }

@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
 use crate::command::{CommandError, expect_success, run};
-use crate::relay::Relay;
-use crate::{Namespace, wait};
+use crate::{Namespace, Relay, wait};
 
 /// Installed by e2e/operator. `TAFFRAIL_S3_SERVER` names another program.
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/s3/bin/moto_server");

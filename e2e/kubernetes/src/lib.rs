@@ -25,7 +25,6 @@ mod operator;
 mod policy_enforcer;
 mod prometheus;
 mod prometheus_config;
-mod relay;
 pub mod wait;
 pub mod workload;
 
@@ -42,5 +41,5 @@ pub use operator::NAMESPACE as OPERATOR_NAMESPACE;
 pub use policy_enforcer::PolicyEnforcer;
 pub use prometheus::Prometheus;
 pub use prometheus_config::documented_config;
-pub use relay::Relay;
+pub use taffrail_e2e::relay::Relay;
 pub use workload::{Verdict, Workload};

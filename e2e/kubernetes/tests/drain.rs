@@ -13,7 +13,7 @@ async fn nodes_with_members(cluster: &Cluster) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_is_drained_at_a_time_and_members_return_with_their_data() {
-    let test = LoadTest::create(Image::Taffrail, json!({})).await;
+    let test = LoadTest::create(Image::Taffrail, json!({"version": "3.6.17"})).await;
     let cluster = &test.cluster;
     let kubernetes = &cluster.namespace.kubernetes;
     let mut nodes = nodes_with_members(cluster).await;
@@ -29,10 +29,15 @@ async fn one_node_is_drained_at_a_time_and_members_return_with_their_data() {
         assert_eq!(nodes_with_members(cluster).await, without_second);
     })
     .await;
+    // The upgrade must wait for the drained member.
+    let pods = cluster.pod_uids().await;
+    cluster.update(json!({"version": "3.7.4"})).await;
     let refused = kubernetes.try_kubectl(&drain(third, "15s")).await.unwrap_err();
     assert!(refused.stderr.contains("disruption budget"), "{refused}");
     assert_eq!(nodes_with_members(cluster).await, without_second);
-    test.during("uncordon", async {
+    let unchanged = cluster.pod_uids().await.into_iter().filter(|pod| pods.contains(pod));
+    assert!(unchanged.count() >= 2, "a running member was restarted");
+    test.during("uncordon_and_upgrade", async {
         kubernetes.kubectl(&format!("uncordon {second} {third}")).await;
         wait::until("every node has its member again", async || {
             (nodes_with_members(cluster).await == all).then_some(())
@@ -42,5 +47,6 @@ async fn one_node_is_drained_at_a_time_and_members_return_with_their_data() {
     })
     .await;
     assert_eq!(cluster.member_names().await, names, "members were replaced");
+    assert_eq!(cluster.status().await.version.as_deref(), Some("3.7.4"));
     test.finish().await;
 }

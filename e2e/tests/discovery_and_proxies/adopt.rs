@@ -21,27 +21,27 @@ use tonic::{Code, Request};
 
 /// The member that `taffrail adopt` names in its alarm.
 const FENCE: u64 = u64::from_be_bytes(*b"taffrail");
-const FENCED: &str = "corrupt cluster";
-const SWITCHED: &str = "switched to the new cluster";
+pub const FENCED: &str = "corrupt cluster";
+pub const SWITCHED: &str = "switched to the new cluster";
 const WRITES_AFTER_SWITCH: i64 = 50;
 
-struct Clusters {
-    old: Member,
-    new: Member,
+pub struct Clusters {
+    pub old: Member,
+    pub new: Member,
 }
 
 /// A program for each cluster.
-struct Programs {
-    old: PathBuf,
+pub struct Programs {
+    pub old: PathBuf,
     new: PathBuf,
     /// Restores snapshots for the new one.
     restore: PathBuf,
 }
 
 /// Taffrail takes over from itself and from all releases of etcd that were built, and etcd takes over from Taffrail.
-fn programs() -> Vec<Programs> {
+pub fn programs() -> Vec<Programs> {
     let taffrail = program::taffrail().to_path_buf();
-    let etcd = ["upstream/etcd", "3.6/upstream/etcd"]
+    let etcd = ["upstream/etcd", "3.6/upstream/etcd", "3.5/upstream/etcd"]
         .into_iter()
         .filter_map(program::tool);
     let from = std::iter::once(taffrail.clone()).chain(etcd).map(|old| Programs {
@@ -59,7 +59,7 @@ fn programs() -> Vec<Programs> {
 }
 
 /// Starts an old cluster, and a new one from its snapshot.
-async fn clusters(programs: &Programs) -> Clusters {
+pub async fn clusters(programs: &Programs) -> Clusters {
     let old = Member::builder().program(&programs.old).start().await;
     old.grant(grant(600, 1)).await;
     old.grant(grant(600, 2)).await;
@@ -89,7 +89,7 @@ impl Clusters {
     }
 }
 
-fn adopt(from: &str, to: &str, flags: &[&str]) -> Helper {
+pub fn adopt(from: &str, to: &str, flags: &[&str]) -> Helper {
     let mut args = vec!["adopt".to_owned(), format!("--from={from}"), format!("--to={to}")];
     args.extend(flags.iter().map(ToString::to_string));
     Helper::start(&args)
@@ -442,7 +442,7 @@ async fn clusters_that_do_not_fit_are_refused() {
 }
 
 /// Does what `etcdctl alarm disarm` does.
-async fn disarm(cluster: &Client) {
+pub async fn disarm(cluster: &Client) {
     for alarm in cluster.alarms().await {
         cluster.disarm(AlarmType::Corrupt, alarm.member_id).await;
     }
@@ -458,9 +458,9 @@ impl Clusters {
     }
 }
 
-const LEVEL: &str = "the new cluster is level";
-const NOT_OWNER: &str = "another `taffrail adopt` copies";
-const UNCONFIRMED: &str = "--switch-file=/dev/null";
+pub const LEVEL: &str = "the new cluster is level";
+pub const NOT_OWNER: &str = "another `taffrail adopt` copies";
+pub const UNCONFIRMED: &str = "--switch-file=/dev/null";
 
 #[tokio::test]
 async fn clients_go_on_at_two_ports_and_read_what_the_other_one_wrote() {

@@ -2,10 +2,12 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod adopt;
+mod adopt_faults;
 mod discovery;
 mod discovery_auth;
 mod founder;
 mod gateway;
+mod list_and_watch;
 mod proxy;
 mod proxy_auth;
 mod proxy_namespace;

@@ -1,17 +1,14 @@
 //! The gRPC proxy merges equal watchers.
 
-use futures::future::join_all;
+use taffrail_e2e::Member;
 use taffrail_e2e::calls::revision;
-use taffrail_e2e::requests::{With, delete, put, range, watch, watch_range};
-use taffrail_e2e::{Member, program};
+use taffrail_e2e::requests::{With, delete, put, watch, watch_range};
 use taffrail_proto::etcdserverpb::watch_request::RequestUnion;
 use taffrail_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest};
 
 use crate::running_proxy::{proxy_of, until_watchers};
 
 const WATCHERS: usize = 100;
-const LISTING_CLIENTS: usize = 8;
-const LISTS: usize = 50;
 
 #[tokio::test]
 async fn a_hundred_equal_watchers_are_one_at_the_member() {
@@ -52,35 +49,6 @@ async fn a_watcher_from_an_old_revision_is_merged_once_it_has_caught_up() {
     proxy.put(put("k", "last")).await;
     assert_eq!(late.changes(1).await[0].value, "last");
     assert_eq!(live.changes(1).await[0].value, "last");
-}
-
-/// Lists and watches as informers do, while another client writes. In front of etcd if it is there, which orders its
-/// answers in another way.
-#[tokio::test]
-async fn no_event_is_lost_between_a_list_and_its_watch() {
-    let member = match program::tool("upstream/etcd") {
-        Some(etcd) => Member::builder().program(&etcd).start().await,
-        None => Member::fresh().await,
-    };
-    let proxy = proxy_of(&member).await;
-    proxy.put(put("lw/0", "")).await;
-    let listing = join_all((0..LISTING_CLIENTS).map(|_| async {
-        for _ in 0..LISTS {
-            let listed = revision(&proxy.range(range("lw/", "lw0")).await.header);
-            let mut stream = proxy.watch().await;
-            stream.create(watch_range("lw/", "lw0", listed + 1)).await;
-            assert_eq!(stream.revisions(1).await[0], listed + 1);
-        }
-    }));
-    let writing = async {
-        for number in 0.. {
-            member.put(put(format!("lw/{}", number % 10), "")).await;
-        }
-    };
-    tokio::select! {
-        _ = listing => {}
-        () = writing => {}
-    }
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use taffrail_e2e::calls::revision;
 use taffrail_e2e::child::Helper;
+use taffrail_e2e::cluster::LocalCluster;
 use taffrail_e2e::requests::{With, delete, delete_range, grant, op_delete, op_put, put, txn};
 use taffrail_e2e::restore::run;
 use taffrail_e2e::users::ROOT;
@@ -231,4 +232,51 @@ async fn missing_and_damaged_files_are_noticed() {
     }
     let refused = record(recording.dir.path(), &other, &[]).await.exit().await;
     assert!(refused.log.contains("use another folder"), "{}", refused.log);
+}
+
+#[tokio::test]
+async fn recording_goes_on_before_anybody_notices_that_its_member_hangs() {
+    let mut cluster = LocalCluster::three().await;
+    let (leader, followers) = cluster.roles().await;
+    let recording = Recording::start(cluster.client(followers[0]), &["--cluster"]).await;
+    let is_watched = async || cluster.client(leader).metric("etcd_debugging_mvcc_watcher_total").await == 1;
+    wait::until("the other members are watched", is_watched).await;
+    cluster.pause(followers[0]);
+    let last = write(cluster.client(leader), [1, 2]).await;
+    recording.until(last).await;
+    assert!(!recording.record.log().contains("broke"));
+    let restored = recording.restored(&[]).await;
+    assert_eq!(
+        restored.hash_kv(0).await.hash,
+        cluster.client(leader).hash_kv(last).await.hash
+    );
+}
+
+#[tokio::test]
+async fn a_lease_that_was_granted_again_does_not_end_early() {
+    let member = Member::fresh().await;
+    let attach = async |lease| {
+        revision(
+            &member
+                .put(put(format!("k{lease}"), "v").with(|put| put.lease = lease))
+                .await
+                .header,
+        )
+    };
+    member.grant(grant(100, 1)).await;
+    let recording = Recording::start(&member, &[]).await;
+    member.grant(grant(100, 2)).await;
+    for lease in [1, 2] {
+        recording.until(attach(lease).await).await;
+        member.revoke(lease).await;
+        member.grant(grant(900, lease)).await;
+        attach(lease).await;
+    }
+    // TTLs may be recorded with later changes.
+    wait::until("the longer TTLs are restored", async || {
+        recording.until(attach(0).await).await;
+        let restored = recording.restored(&[]).await;
+        restored.time_to_live(1).await.granted_ttl == 900 && restored.time_to_live(2).await.granted_ttl == 900
+    })
+    .await;
 }

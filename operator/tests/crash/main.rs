@@ -14,6 +14,7 @@ mod first_start;
 mod growth;
 mod load;
 mod losses;
+mod mishaps;
 mod neighbours;
 mod old_requests;
 mod restarts;

@@ -6,6 +6,7 @@ use serde_json::json;
 use taffrail_operator::controllers::cluster::reconcile;
 
 use crate::expectations::members;
+use crate::mishaps::{MISHAPS, with_mishaps};
 use crate::world::{Reconcile, Scenario, Summary, World, operator, two_operators, with_crashes};
 
 const PLAIN: &str = "tls: {client: {mode: Disabled}, peer: {mode: Disabled}}";
@@ -62,11 +63,12 @@ const ORDERS_SAMPLED: u64 = 2;
 const CRASHES_IN_TURN: usize = 4;
 
 /// `CRASH_TESTS=all` tests every crash, `CRASH_TESTS=once` runs each scenario once without crashes. With a number, few
-/// crashes are tested, and others with the next number.
+/// crashes are tested, and others with the next number. `CRASH_TESTS=mishaps` tests all mishaps and no crash.
 pub async fn run_scenario(scenario: Scenario) {
     let how = std::env::var("CRASH_TESTS").unwrap_or_default();
     let (crashes_max, turn, orders) = match (how.as_str(), how.parse::<u32>()) {
         ("once", _) => return run_once(scenario).await,
+        ("mishaps", _) => return with_mishaps(&scenario, 0..MISHAPS).await,
         ("all", _) => (usize::MAX, 0, 0..ORDERS),
         (_, Ok(turn)) => {
             let order = u64::from(turn) % ORDERS;
@@ -77,6 +79,8 @@ pub async fn run_scenario(scenario: Scenario) {
     let shown = with_crashes(&scenario, &production(), crashes_max, turn).await;
     println!("{}: {shown:?}", scenario.name);
     two_operators(&scenario, &production(), orders).await;
+    let one = (turn + scenario.name.len()) % MISHAPS;
+    with_mishaps(&scenario, if how == "all" { 0..MISHAPS } else { one..one + 1 }).await;
 }
 
 async fn run_once(scenario: Scenario) {

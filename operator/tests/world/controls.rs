@@ -34,6 +34,8 @@ pub struct Controls {
     pub work_fails: Option<(String, bool)>,
     /// Pods with a priority class are refused, because there is none.
     pub no_priority_classes: bool,
+    /// All new pods are refused, as by a full quota.
+    pub no_pods: bool,
     /// The operator's Role is enforced. A rejected request is a violation.
     pub only_what_is_granted: bool,
 }

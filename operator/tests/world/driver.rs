@@ -293,7 +293,7 @@ impl Scenario {
         }
     }
 
-    fn disturbed(&self) -> World {
+    pub fn disturbed(&self) -> World {
         let world = self.begin.fork();
         (self.disturb)(&world);
         world
@@ -322,7 +322,7 @@ impl Scenario {
         (world, instance, passes)
     }
 
-    fn check(&self, world: &World, how: &str) {
+    pub fn check(&self, world: &World, how: &str) {
         let violations = world.violations();
         assert!(
             violations.is_empty(),

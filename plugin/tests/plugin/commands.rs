@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 fn cluster(name: &str, status: Value) -> Value {
     json!({"apiVersion": "etcd.taffrail.dev/v1alpha1", "kind": "EtcdCluster",
            "metadata": {"name": name, "uid": "uid-1", "resourceVersion": "7"},
-           "spec": {"replicas": 3, "storage": {"size": "2Gi"}}, "status": status})
+           "spec": {"replicas": 3, "storage": {"size": "2Gi"}, "connectionSecrets": [{"name": "own", "keys": {}}]},
+           "status": status})
 }
 
 fn target() -> Value {
@@ -286,7 +287,7 @@ async fn roll_back_requires_confirmation_and_a_backup_of_the_cluster() {
     assert_eq!(ended.code, 0, "{}", ended.notes);
     let annotations = double.get("etcdclusters", "demo").unwrap()["metadata"]["annotations"].clone();
     assert_eq!(annotations["etcd.taffrail.dev/roll-back-to"], "good");
-    assert_eq!(annotations["etcd.taffrail.dev/accept-data-loss"], "demo");
+    assert_eq!(annotations["etcd.taffrail.dev/accept-data-loss"], "demo/a1b2");
     // Without this annotation the operator would take a second request for the same backup for a repetition.
     assert!(annotations["etcd.taffrail.dev/roll-back-request"].is_string());
     // Repeating the command does not repeat the request.

@@ -147,7 +147,10 @@ impl<'a> Adoption<'a> {
                         return Ok(());
                     }
                     if is_confirmed && before > LEVEL_REVISIONS && behind >= before {
-                        tracing::warn!(behind, "clients write faster than the new cluster can follow, slowing them down");
+                        if hold.is_zero() {
+                            let remedy = proxy.map_or("so the switch waits until they write less", |_| "slowing them down");
+                            tracing::warn!(behind, "clients write faster than the new cluster can follow, {remedy}");
+                        }
                         (slowed, hold) = (proxy, (hold * 2).clamp(HOLD_MIN, HOLD_MAX));
                     }
                 }
@@ -314,14 +317,17 @@ impl<'a> Adoption<'a> {
     }
 
     async fn finish(&mut self, attempt: Attempt, max_pause: Duration) -> Result<()> {
+        tracing::info!("switch: stopping writes on the old cluster");
         self.clusters.begin(attempt).await?;
         let fenced_at = Instant::now();
+        tracing::info!("switch: copying the last changes");
         let last = self.clusters.old.revision().await?;
         while self.copied < last {
             let changes = next_batch(&mut self.changes, QUEUE_MESSAGES_MAX).await?;
             self.copy(&changes).await?;
         }
         let Clusters { old, new, .. } = self.clusters;
+        tracing::info!("switch: comparing both clusters");
         let revoked = self.leases.revoked(old).await?;
         ensure!(
             self.leases.revoke(revoked).await?,
@@ -348,6 +354,7 @@ impl<'a> Adoption<'a> {
 
     /// From the first call on, only the new cluster can tell the outcome, because an answer may have been lost.
     async fn propose(&self, attempt: Attempt) -> Verdict {
+        tracing::info!("switch: recording the decision");
         loop {
             match self.clusters.end(attempt, Verdict::switched_at(self.copied)).await {
                 Ok(verdict) => return verdict,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use futures::stream;
 use taffrail_proto::etcdserverpb as pb;
 use taffrail_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -53,7 +53,7 @@ impl Cluster {
     /// Waits until the cluster answers. Fails if it will not do so later either.
     pub async fn wait_until_ready(&self) -> Result<()> {
         let mut logged: Option<Instant> = None;
-        while let Err(status) = self.linearizable_read().await {
+        while let Err(status) = self.client.revision().await {
             ensure!(is_temporary(&status), self.cannot("read", &status));
             if logged.is_none_or(|at| at.elapsed() >= WAIT_LOG_INTERVAL) {
                 tracing::info!(error = status.message(), "waiting for the {} cluster", self.name);
@@ -62,19 +62,6 @@ impl Cluster {
             sleep(RETRY_PAUSE).await;
         }
         Ok(())
-    }
-
-    async fn linearizable_read(&self) -> Result<pb::RangeResponse, Status> {
-        let request = pb::RangeRequest {
-            key: b"\0".to_vec().into(),
-            count_only: true,
-            ..pb::RangeRequest::default()
-        };
-        let call = |channel| {
-            let request = request.clone();
-            async move { KvClient::new(channel).range(request).await }
-        };
-        self.client.request(call).await
     }
 
     /// Returns the number of keys in a range.
@@ -220,9 +207,10 @@ impl Cluster {
 
 impl Remote for Cluster {
     async fn revision(&self) -> Result<i64> {
-        let answer = self.linearizable_read().await;
-        let answer = answer.map_err(|status| self.cannot("read", &status))?;
-        Ok(answer.header.context("a response has a header")?.revision)
+        self.client
+            .revision()
+            .await
+            .map_err(|status| self.cannot("read", &status))
     }
 
     async fn grant(&self, id: i64, ttl_s: i64) -> Result<bool> {

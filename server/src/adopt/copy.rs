@@ -67,6 +67,10 @@ async fn write(new: &Cluster, revision: &Revision, before: Option<Compare>) -> R
                         "somebody else writes to the new cluster: it is at revision {written} instead of {number}"
                     );
                 }
+                ensure!(
+                    response.succeeded || written != number - 1,
+                    "revision {number} does not fit the data of the new cluster: create it again from a new snapshot"
+                );
                 // Without success, an earlier attempt may have written it.
                 return Ok(written >= number);
             }

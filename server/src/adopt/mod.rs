@@ -207,7 +207,7 @@ impl Run<'_> {
 
     async fn serve_old(&self) -> Infallible {
         match self.proxy {
-            Some(proxy) => port::admit_while_unfenced(proxy, &self.clusters.old, self.args.max_pause).await,
+            Some(proxy) => port::admit_while_unfenced(proxy, &self.clusters, self.args.max_pause).await,
             None => pending().await,
         }
     }

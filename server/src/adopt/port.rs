@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use super::cluster::Cluster;
+use super::Clusters;
+use super::PAUSE_WHILE_UNKNOWN;
 use super::switch::Remote;
 use crate::proxy::MovableProxy;
 
@@ -21,16 +22,22 @@ const CHECKS_MAX: usize = 128;
 
 /// Lets clients use the old cluster whenever it has no fence. If it has one for longer than a switch takes, this process
 /// may be cut off from the new cluster. Then streams end, so that no client believes that its lease is renewed.
-pub async fn admit_while_unfenced(proxy: &MovableProxy, old: &Cluster, switch_max: Duration) -> Infallible {
+pub async fn admit_while_unfenced(proxy: &MovableProxy, clusters: &Clusters, switch_max: Duration) -> Infallible {
     let (mut ticks, mut checks) = (interval(CHECK_INTERVAL), FuturesUnordered::new());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut unfenced_at = None;
+    let (mut unfenced_at, mut admitted_at) = (None, Instant::now());
     loop {
         tokio::select! {
-            _ = ticks.tick(), if checks.len() < CHECKS_MAX => checks.push(async { (Instant::now(), old.fences().await) }),
+            _ = ticks.tick(), if checks.len() < CHECKS_MAX => checks.push(async { (Instant::now(), clusters.old.fences().await) }),
             Some((began, fences)) = checks.next() => {
                 let Ok(fences) = fences else { continue };
                 if fences.is_empty() {
+                    // An attempt is undone sooner. So this one may be complete, and a person has disarmed the alarm.
+                    if began > admitted_at + 2 * (switch_max + CHECK_HOLDS) && !is_undecided(clusters).await {
+                        checks.clear();
+                        continue;
+                    }
+                    admitted_at = admitted_at.max(began);
                     proxy.confirm(began, CHECK_HOLDS);
                     unfenced_at = unfenced_at.max(Some(began));
                 } else if unfenced_at.take_if(|at| began > *at + switch_max).is_some() {
@@ -40,4 +47,16 @@ pub async fn admit_while_unfenced(proxy: &MovableProxy, old: &Cluster, switch_ma
             }
         }
     }
+}
+
+async fn is_undecided(clusters: &Clusters) -> bool {
+    let verdict = clusters.verdict().await;
+    if let Err(error) = &verdict {
+        tracing::warn!(
+            error = format!("{error:#}"),
+            "the old cluster accepts writes again, but clients wait until the new one confirms that there was no switch"
+        );
+        sleep(PAUSE_WHILE_UNKNOWN).await;
+    }
+    matches!(verdict, Ok(None))
 }

@@ -1,7 +1,8 @@
 //! The YAML config file (etcd embed/config.go): flag names as keys, security settings in two groups.
 
 use anyhow::{Context, Result, bail, ensure};
-use serde_yaml_ng::{Mapping, Value};
+use serde::Deserialize;
+use serde_yaml_ng::{Deserializer, Mapping, Value};
 
 use super::{FLAGS, Settings, ValueKind};
 
@@ -42,10 +43,23 @@ fn decode(bytes: Vec<u8>) -> Result<String> {
     text.context("it is not valid UTF-8: save it with this encoding")
 }
 
+/// Templates leave empty documents behind.
+fn document(text: &str) -> Result<Value> {
+    let documents: Result<Vec<_>, _> = Deserializer::from_str(text).map(Value::deserialize).collect();
+    let mut documents = documents.context("it is not valid YAML")?;
+    documents.retain(|document| !document.is_null());
+    ensure!(
+        documents.len() <= 1,
+        "it has several documents: remove the lines `---` between the settings"
+    );
+    let mut document = documents.pop().unwrap_or_default();
+    document.apply_merge().context("it is not valid YAML")?;
+    Ok(document)
+}
+
 fn parse(text: &str) -> Result<Settings> {
     let mut settings = Settings::default();
-    let root: Value = serde_yaml_ng::from_str(text).context("it is not valid YAML")?;
-    let root = match root {
+    let root = match document(text)? {
         Value::Mapping(root) => root,
         Value::Null => return Ok(settings),
         _ => bail!(
@@ -81,7 +95,7 @@ fn set_group(settings: &mut Settings, prefix: &str, group: &Mapping) -> Result<(
 
 /// Unknown keys are ignored, as in etcd, but with a warning. Without a value, the default remains.
 fn set(settings: &mut Settings, key: &str, value: &Value) -> Result<()> {
-    if value.is_null() {
+    if value.is_null() || (key.ends_with("-urls") && value == "") {
         return Ok(());
     }
     let key = RENAMED.iter().find(|(from, _)| *from == key).map_or(key, |(_, to)| to);
@@ -183,7 +197,13 @@ mod tests {
 
     #[test]
     fn a_file_without_settings_is_refused() {
-        for text in ["ETCD_NAME=m1\nETCD_DATA_DIR=/data\n", "- name\n", "name:\n  m1: 1\n"] {
+        for text in [
+            "ETCD_NAME=m1\nETCD_DATA_DIR=/data\n",
+            "- name\n",
+            "name: a\n---\nname: b\n",
+            "name: a\nname: b\n",
+            "name:\n  m1: 1\n",
+        ] {
             assert!(parse(text).is_err(), "{text}");
         }
     }

@@ -84,6 +84,7 @@ impl Settings {
 
     /// Stores a value. Fails if the flag requests a feature that is missing in this version.
     fn set(&mut self, flag: &Flag, value: String) -> Result<()> {
+        let value = plain_spelling(flag, value);
         if value == flag.default {
             return Ok(());
         }
@@ -159,6 +160,24 @@ fn refuse_duplicate(words: &[String], variables: &BTreeMap<String, String>) -> R
         bail!("both --{earlier} and --{name} flags are set. Use only --{name}");
     }
     Ok(())
+}
+
+/// Go reads `1_000` and `0x10` as numbers, and schemes of URLs in any letter case.
+fn plain_spelling(flag: &Flag, mut value: String) -> String {
+    if flag.kind == ValueKind::Number {
+        value.retain(|letter| letter != '_');
+        let hexadecimal = value
+            .strip_prefix("0x")
+            .and_then(|digits| u64::from_str_radix(digits, 16).ok());
+        return hexadecimal.map_or(value, |number| number.to_string());
+    }
+    if flag.name.ends_with("-urls") || flag.name == "initial-cluster" {
+        for (end, _) in value.clone().match_indices("://") {
+            let start = value[..end].rfind([',', '=']).unwrap_or(0);
+            value[start..end].make_ascii_lowercase();
+        }
+    }
+    value
 }
 
 fn is_off(value: &str) -> bool {

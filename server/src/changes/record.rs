@@ -3,7 +3,7 @@
 //! Each file has the changes of half a second, so that little is lost with the cluster. Once a minute they are merged,
 //! so that there are not too many.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::fs::{File, TryLockError};
 use std::num::ParseIntError;
 use std::path::{Path, PathBuf};
@@ -13,12 +13,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
+use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use prost::Message;
 use taffrail_proto::etcdserverpb::LeaseGrantRequest;
 use taffrail_proto::taffrailpb::RecordedChanges;
 use tokio::task::{JoinSet, block_in_place};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tonic::Status;
 
 use super::file::{ChangeFile, write_record};
 use super::folder::{ChangeFolder, merge};
@@ -31,9 +33,11 @@ use crate::etcd_client::{ClusterFlags, EtcdClient, RETRY_PAUSE};
 /// Size of the changes that wait in memory. Then a file is written at once.
 const PENDING_BYTES_MAX: usize = 8 << 20;
 const MERGE_INTERVAL: Duration = Duration::from_secs(60);
+/// How often the cluster is asked for its revision and its members.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
 const LEASE_REQUESTS_MAX: usize = 64;
 const TTL_ATTEMPTS: usize = 10;
-/// Leases whose TTLs are known to be recorded. More are recorded again.
+/// Of leases whose TTLs are recorded, and of those that wait for it. Beyond it, TTLs are recorded again or not at all.
 const KNOWN_LEASES_MAX: usize = 100_000;
 
 #[derive(Args)]
@@ -43,6 +47,9 @@ pub struct Record {
     dir: PathBuf,
     #[command(flatten)]
     cluster: ClusterFlags,
+    /// Also watch all other members, at the URLs that they advertise
+    #[arg(long = "cluster", env = "TAFFRAIL_RECORD_CLUSTER")]
+    all_members: bool,
     /// How long changes wait until they are written to a file
     #[arg(long, default_value = "500ms", value_parser = duration, value_name = "DURATION")]
     interval: Duration,
@@ -83,6 +90,11 @@ impl Record {
         merges.set_missed_tick_behavior(MissedTickBehavior::Delay);
         merges.tick().await;
         let mut stop = pin!(stop_signal());
+        let mut surveys = pin!(stream::unfold(Duration::ZERO, async |pause| {
+            sleep(pause).await;
+            Some((self.survey(&cluster).await, SURVEY_INTERVAL))
+        }));
+        let mut surveyed_revision = 0;
         tracing::info!(dir = %self.dir.display(), next_revision = watch.next_revision(), "recording the changes of the cluster");
         loop {
             let due = recorder.pending_since.map(|since| since + self.interval);
@@ -90,26 +102,41 @@ impl Record {
                 Some(grant) = recorder.ttls.next() => recorder.learned.extend(grant),
                 changes = watch.next(&cluster) => match changes {
                     Ok(changes) => recorder.add(changes, &cluster)?,
-                    Err(WatchError::Compacted { next, compact_revision }) => {
+                    Err(error) => {
                         block_in_place(|| recorder.write())?;
-                        report_gap(next, compact_revision);
-                        watch.skip_to(compact_revision + 1);
+                        watch.skip_to(revision_after_gap(error)?);
                     }
-                    Err(WatchError::Restored(revision)) => bail!(
-                        "the cluster was restored from earlier data, and its revision {revision} is not the recorded one: \
-                         record to another folder, and take a new snapshot"
-                    ),
-                    Err(error @ WatchError::OtherCluster { .. }) => bail!("{error}: use another folder"),
-                    Err(error) => bail!(error),
                 },
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => block_in_place(|| recorder.write())?,
-                _ = merges.tick() => block_in_place(|| recorder.merge())?,
+                _ = merges.tick(), if recorder.merging.is_empty() => recorder.start_merge(),
+                Some(merged) = recorder.merging.join_next() => merged??,
+                Some(survey) = surveys.next() => match survey {
+                    Ok((revision, urls)) => {
+                        watch.follow(&cluster, urls);
+                        let received = watch.next_revision() - 1;
+                        if received < std::mem::replace(&mut surveyed_revision, revision) {
+                            tracing::warn!(revisions = revision - received, "the recording is behind: these changes would be lost with the cluster");
+                        }
+                    }
+                    Err(status) => tracing::warn!(error = status.message(), "cannot tell whether the recording is complete"),
+                },
                 _ = &mut stop => {
                     recorder.write()?;
-                    return recorder.merge();
+                    recorder.start_merge();
+                    return recorder.merging.join_all().await.into_iter().collect();
                 }
             }
         }
+    }
+
+    /// Returns the revision of the cluster, and further members to watch.
+    async fn survey(&self, cluster: &EtcdClient) -> Result<(i64, Vec<String>), Status> {
+        let urls = if self.all_members {
+            cluster.voter_urls().await?
+        } else {
+            Vec::new()
+        };
+        Ok((cluster.revision().await?, urls))
     }
 
     /// Continues after what is already recorded.
@@ -131,6 +158,22 @@ fn read_revision(path: &Path) -> Result<i64> {
     text.trim()
         .parse()
         .with_context(|| format!("{} contains no revision", path.display()))
+}
+
+/// Fails unless the recording can go on.
+fn revision_after_gap(error: WatchError) -> Result<i64> {
+    match error {
+        WatchError::Compacted { next, compact_revision } => {
+            report_gap(next, compact_revision);
+            Ok(compact_revision + 1)
+        }
+        WatchError::Restored(revision) => bail!(
+            "the cluster was restored from earlier data, and its revision {revision} is not the recorded one: record to \
+             another folder, and take a new snapshot"
+        ),
+        WatchError::OtherCluster { .. } => bail!("{error}: use another folder"),
+        WatchError::Canceled(_) => bail!(error),
+    }
 }
 
 fn report_gap(next: i64, compact_revision: i64) {
@@ -155,6 +198,7 @@ struct Recorder<'a> {
     pending_since: Option<Instant>,
     /// Files since the last merge.
     small: Vec<ChangeFile>,
+    merging: JoinSet<Result<()>>,
     known_leases: BTreeSet<i64>,
     /// Reads the TTLs of new leases. Changes do not wait for them.
     ttls: LeaseTtls,
@@ -172,6 +216,7 @@ impl<'a> Recorder<'a> {
             pending_revisions: None,
             pending_since: None,
             small: Vec::new(),
+            merging: JoinSet::new(),
             known_leases: BTreeSet::new(),
             ttls: LeaseTtls::default(),
             learned: Vec::new(),
@@ -202,7 +247,8 @@ impl<'a> Recorder<'a> {
     }
 
     fn read_new_leases(&mut self, revisions: &[Revision], cluster: &Arc<EtcdClient>) {
-        if self.known_leases.len() > KNOWN_LEASES_MAX {
+        // A deletion may be the end of a lease, whose ID can be granted again with another TTL.
+        if self.known_leases.len() > KNOWN_LEASES_MAX || revisions.iter().any(Revision::only_deletes) {
             self.known_leases.clear();
         }
         let ids = revisions.iter().flat_map(Revision::leases);
@@ -228,7 +274,8 @@ impl<'a> Recorder<'a> {
         Ok(())
     }
 
-    fn merge(&mut self) -> Result<()> {
+    /// New changes do not wait for it.
+    fn start_merge(&mut self) {
         let mut files = std::mem::take(&mut self.small);
         // `prune` may have deleted some.
         files.retain(|file| file.path.exists());
@@ -238,23 +285,24 @@ impl<'a> Recorder<'a> {
         self.small
             .extend(groups.pop_if(|last| last.len() == 1).into_iter().flatten().cloned());
         for files in groups.into_iter().filter(|files| files.len() > 1) {
-            merge(self.dir, files)?;
+            let (dir, files) = (self.dir.to_owned(), files.to_vec());
+            self.merging.spawn_blocking(move || merge(&dir, &files));
         }
-        Ok(())
     }
 }
 
 /// Reads the TTLs of leases, some at a time.
 #[derive(Default)]
 struct LeaseTtls {
-    waiting: VecDeque<i64>,
+    waiting: BTreeSet<i64>,
     reading: JoinSet<Option<LeaseGrantRequest>>,
     cluster: Option<Arc<EtcdClient>>,
 }
 
 impl LeaseTtls {
     fn read(&mut self, ids: Vec<i64>, cluster: &Arc<EtcdClient>) {
-        self.waiting.extend(ids);
+        self.waiting
+            .extend(ids.into_iter().take(KNOWN_LEASES_MAX - self.waiting.len()));
         self.cluster.get_or_insert_with(|| Arc::clone(cluster));
         self.start();
     }
@@ -262,7 +310,7 @@ impl LeaseTtls {
     fn start(&mut self) {
         let Some(cluster) = &self.cluster else { return };
         while self.reading.len() < LEASE_REQUESTS_MAX
-            && let Some(id) = self.waiting.pop_front()
+            && let Some(id) = self.waiting.pop_first()
         {
             let cluster = Arc::clone(cluster);
             self.reading.spawn(async move {
@@ -291,7 +339,7 @@ async fn granted_ttl_s(cluster: &EtcdClient, id: i64) -> Option<i64> {
                 "cannot read the TTL of a lease"
             ),
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        sleep(RETRY_PAUSE).await;
     }
     None
 }

@@ -7,7 +7,9 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use jiff::Timestamp;
 use taffrail_proto::etcdserverpb::alarm_request::AlarmAction;
-use taffrail_proto::etcdserverpb::{AlarmRequest, InternalRaftRequest, LeaseGrantRequest, RequestHeader};
+use taffrail_proto::etcdserverpb::{
+    AlarmRequest, InternalRaftRequest, LeaseGrantRequest, LeaseRevokeRequest, RequestHeader,
+};
 use taffrail_proto::taffrailpb::RecordedChanges;
 use taffrail_store::backup::{self, BackupFacts, RestoreOptions};
 use taffrail_store::{Applied, Applier, Entry, Options, Position, ROOT, Store};
@@ -139,7 +141,8 @@ impl Replay {
 /// What must be known before the first change is applied.
 #[derive(Debug, Default, PartialEq)]
 struct Survey {
-    /// The TTL of a lease may be recorded later than its first key.
+    /// The TTL of a lease may be recorded later than its first key. If an ID was granted again, the longest one counts, so
+    /// that no lease ends early.
     ttls: HashMap<i64, i64>,
     /// Up to the last one that was received at the moment. Earlier ones may have later times, if the clock was ahead.
     records_wanted: usize,
@@ -157,7 +160,8 @@ impl Survey {
                     survey.records_wanted = records;
                 }
                 for LeaseGrantRequest { id, ttl } in changes.leases {
-                    survey.ttls.entry(id).or_insert(ttl);
+                    let longest = survey.ttls.entry(id).or_default();
+                    *longest = ttl.max(*longest);
                 }
             }
         }
@@ -228,10 +232,25 @@ impl ReplayedSnapshot {
     }
 
     fn grant_if_missing(&mut self, id: i64) -> Result<()> {
-        if self.leases.insert(id) && self.store.view().lease(id)?.is_none() {
-            let ttl = self.ttls.get(&id).copied().unwrap_or(UNKNOWN_TTL_S);
+        if self.leases.contains(&id) {
+            return Ok(());
+        }
+        let recorded = self.ttls.get(&id).copied();
+        let in_snapshot = self.store.view().lease(id)?;
+        let is_shorter = in_snapshot.is_some_and(|lease| Some(lease.ttl_s) < recorded);
+        if is_shorter {
+            // It was granted again, which is only possible once its keys are deleted.
+            self.finish()?;
+            if !self.store.view().lease_keys(id)?.is_empty() {
+                return Ok(());
+            }
+            self.waiting.push((LeaseRevokeRequest { id }.into(), None));
+        }
+        if is_shorter || in_snapshot.is_none() {
+            let ttl = recorded.unwrap_or(UNKNOWN_TTL_S);
             self.waiting.push((LeaseGrantRequest { id, ttl }.into(), None));
         }
+        self.leases.insert(id);
         Ok(())
     }
 

@@ -1,5 +1,7 @@
 //! Turns the events of a watch back into transactions.
 
+use std::collections::BTreeSet;
+
 use taffrail_proto::etcdserverpb as pb;
 use taffrail_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use taffrail_proto::etcdserverpb::request_op::Request;
@@ -101,13 +103,27 @@ impl Revision {
         Some(compare_revision(put, CompareResult::Equal, self.number))
     }
 
+    /// Returns conditions that hold before this revision, and not after it. The exception is a revision that only creates
+    /// keys, once the first of them is deleted: no comparison tells a deleted key from one that never existed.
+    fn is_missing(&self) -> Vec<pb::Compare> {
+        let mut created = BTreeSet::new();
+        let mut kvs = self.events.iter().filter_map(|event| event.kv.as_ref());
+        let existing = kvs.find(|kv| {
+            created.extend((kv.create_revision == self.number).then_some(kv.key.clone()));
+            !created.contains(&kv.key)
+        });
+        let is_older = existing
+            .or(self.first_put())
+            .map(|kv| compare_revision(kv, CompareResult::Less, self.number));
+        let exists = existing.map(|kv| compare_revision(kv, CompareResult::Greater, 0));
+        is_older.into_iter().chain(exists).collect()
+    }
+
     /// Returns a transaction that changes the same keys in the same order, if the condition holds. Afterwards it has no
     /// effect, so it can be sent again if the answer is lost.
     pub fn into_txn(self, condition: Option<pb::Compare>) -> pb::TxnRequest {
-        let put = self.first_put();
-        let is_missing = put.map(|put| compare_revision(put, CompareResult::Less, self.number));
         pb::TxnRequest {
-            compare: condition.into_iter().chain(is_missing).collect(),
+            compare: condition.into_iter().chain(self.is_missing()).collect(),
             ..txn(nested(self.events.into_iter().filter_map(operation).collect()))
         }
     }
@@ -190,6 +206,26 @@ mod tests {
             }
         }
         (found.0, found.1 + txn.success.len())
+    }
+
+    #[test]
+    fn a_copy_that_arrives_late_neither_deletes_nor_brings_back_a_key() {
+        use taffrail_store::{Entry, Options, Position, Store};
+        let folder = tempfile::tempdir().unwrap();
+        let (_store, mut applier) = Store::open(folder.path(), &Options::default()).unwrap();
+        let mut index = 0;
+        let mut apply = |txn: pb::TxnRequest| {
+            index += 1;
+            let entry = Entry::request(Position::new(1, index), txn);
+            by_revision(applier.apply(&[entry]).unwrap().remove(0).events).pop()
+        };
+        let put = || txn(vec![pb::PutRequest::new("k", "v").into()]);
+        apply(put());
+        let update = apply(put()).unwrap();
+        let deletion = apply(txn(vec![pb::DeleteRangeRequest::new("k", "").into()])).unwrap();
+        assert_eq!(apply(update.into_txn(None)), None);
+        apply(put());
+        assert_eq!(apply(deletion.into_txn(None)), None);
     }
 
     #[test]

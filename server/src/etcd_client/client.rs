@@ -7,15 +7,17 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use arc_swap::ArcSwap;
 use taffrail_consensus::ByteStream;
-use taffrail_proto::etcdserverpb::LeaseTimeToLiveRequest;
+use taffrail_proto::etcdserverpb::cluster_client::ClusterClient;
+use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use taffrail_proto::etcdserverpb::lease_client::LeaseClient;
+use taffrail_proto::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest, RangeRequest};
 use tokio::sync::watch;
 use tonic::{Code, Response, Status};
 
-use super::EtcdClientConfig;
 use super::config::endpoint_url;
 use super::connection::{Connector, EndpointConnection};
 use super::credentials::{AuthenticatedChannel, Tokens};
+use super::{ClientUser, EtcdClientConfig};
 use crate::tls::PeerDialer;
 
 pub struct EtcdClient {
@@ -32,20 +34,34 @@ impl EtcdClient {
     pub fn new(config: EtcdClientConfig) -> Result<Arc<Self>> {
         let secure = config.security.is_some();
         let urls: Result<Vec<_>> = config.endpoints.iter().map(|each| endpoint_url(each, secure)).collect();
-        let connector = Arc::new(Connector {
+        let connector = Connector {
             urls: urls?,
-            dialer: PeerDialer::new(config.security.unwrap_or_default(), config.offer)?,
+            dialer: PeerDialer::new(config.security.unwrap_or_default(), config.offer)?.into(),
             dial_max: config.dial_max,
             pings: config.pings,
-        });
+        };
         ensure!(!connector.urls.is_empty(), "no endpoints found");
-        Ok(Arc::new(EtcdClient {
+        Ok(Arc::new(Self::with(connector, config.user, config.request_max)))
+    }
+
+    /// Returns a client with the same settings for one member.
+    pub fn only(&self, url: &str) -> Self {
+        let connector = Connector {
+            urls: vec![url.to_owned()],
+            ..Connector::clone(&self.connector.load())
+        };
+        Self::with(connector, self.tokens.user.clone(), self.request_max)
+    }
+
+    fn with(connector: Connector, user: Option<ClientUser>, request_max: Duration) -> Self {
+        let connector = Arc::new(connector);
+        EtcdClient {
             connection: ArcSwap::from_pointee(Connector::connection(&connector, 0)),
             connector: ArcSwap::new(connector),
-            tokens: Tokens::of(config.user),
-            request_max: config.request_max,
+            tokens: Tokens::of(user),
+            request_max,
             moves: watch::Sender::default(),
-        }))
+        }
     }
 
     pub fn connection(&self) -> Arc<EndpointConnection> {
@@ -133,6 +149,42 @@ impl EtcdClient {
             answer => answer,
         }
         .map(Response::into_inner)
+    }
+
+    /// Returns the current revision, confirmed by a quorum.
+    pub async fn revision(&self) -> Result<i64, Status> {
+        let call = |channel| async move {
+            KvClient::new(channel)
+                .range(RangeRequest {
+                    count_only: true,
+                    ..RangeRequest::new("\0", "")
+                })
+                .await
+        };
+        let header = self.request(call).await?.header;
+        Ok(header
+            .ok_or_else(|| Status::internal("the response has no header"))?
+            .revision)
+    }
+
+    /// Returns a URL for each voter, with the scheme of the current endpoint.
+    pub async fn voter_urls(&self) -> Result<Vec<String>, Status> {
+        let call = |channel| async move {
+            ClusterClient::new(channel)
+                .member_list(MemberListRequest::default())
+                .await
+        };
+        let voters = self
+            .request(call)
+            .await?
+            .members
+            .into_iter()
+            .filter(|member| !member.is_learner);
+        let own = self.url();
+        let has_scheme = |url: &String| url.split(':').next() == own.split(':').next();
+        Ok(voters
+            .filter_map(|voter| voter.client_ur_ls.into_iter().find(has_scheme))
+            .collect())
     }
 
     /// Returns the TTL with which a lease was granted, or None if it does not exist.

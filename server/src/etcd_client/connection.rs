@@ -21,9 +21,10 @@ pub struct EndpointConnection {
     pub channel: Channel,
 }
 
+#[derive(Clone)]
 pub(super) struct Connector {
     pub urls: Vec<String>,
-    pub dialer: PeerDialer,
+    pub dialer: Arc<PeerDialer>,
     pub dial_max: Duration,
     pub pings: Option<KeepalivePings>,
 }

@@ -28,7 +28,7 @@ impl Interceptor for TokenInterceptor {
 }
 
 pub(super) struct Tokens {
-    user: Option<ClientUser>,
+    pub user: Option<ClientUser>,
     token: Mutex<Option<AsciiMetadataValue>>,
 }
 

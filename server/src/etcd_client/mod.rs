@@ -10,11 +10,13 @@ mod config;
 mod connection;
 mod credentials;
 mod flags;
+mod watch_cursor;
 
 pub use client::EtcdClient;
 pub use config::{ClientUser, EtcdClientConfig, KeepalivePings};
 pub use credentials::AuthenticatedChannel;
 pub use flags::{ClusterFlags, client, key_pair};
+pub use watch_cursor::{Received, WatchCursor};
 
 use std::time::Duration;
 

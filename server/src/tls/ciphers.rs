@@ -42,6 +42,7 @@ pub(super) fn versions(offer: &Offer) -> Vec<&'static SupportedProtocolVersion> 
 /// Fails with etcd's error text for an unknown name, and also if none of the suites is supported.
 pub(super) fn provider(offer: &Offer) -> Result<Arc<CryptoProvider>> {
     let mut provider = ring::default_provider();
+    provider.signature_verification_algorithms.all = &super::ecdsa_sha512::WITH_THOSE_OF_RING;
     if !offer.suites.is_empty() {
         provider.cipher_suites = chosen(&offer.suites, &provider.cipher_suites)?;
     }

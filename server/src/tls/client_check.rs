@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme};
-use x509_parser::prelude::X509Version;
+use x509_parser::prelude::{X509Certificate, X509Version};
 
 use super::certificate::{self, Side};
 use super::crl::{Revoked, trimmed};
@@ -66,6 +66,10 @@ impl ClientCheck {
     }
 }
 
+fn of_version_1<'a>(certificate: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
+    certificate::parse(certificate).filter(|parsed| parsed.version() == X509Version::V1)
+}
+
 impl ClientCertVerifier for ClientCheck {
     fn verify_client_cert(
         &self,
@@ -74,11 +78,14 @@ impl ClientCertVerifier for ClientCheck {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.chain.verify_client_cert(end_entity, intermediates, now);
-        // webpki does not accept the certificate of an authority, nor one of version 1.
+        // webpki does not accept the certificate of an authority, nor one of version 1 or for any usage.
         let is_known = match &verified {
             Err(Error::InvalidCertificate(CertificateError::Other(why))) => {
                 REFUSED_BY_WEBPKI.contains(&why.0.to_string().as_str())
                     && self.authorities.have_signed(end_entity, self.algorithms.all)
+            }
+            Err(Error::InvalidCertificate(CertificateError::InvalidPurposeContext { .. })) => {
+                self.authorities.have_signed(end_entity, self.algorithms.all)
             }
             _ => false,
         };
@@ -104,7 +111,22 @@ impl ClientCertVerifier for ClientCheck {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chain.verify_tls12_signature(message, certificate, signature)
+        let Some(old) = of_version_1(certificate) else {
+            return self.chain.verify_tls12_signature(message, certificate, signature);
+        };
+        let key = &old.public_key().subject_public_key.data;
+        let of_scheme = self
+            .algorithms
+            .mapping
+            .iter()
+            .filter(|(scheme, _)| *scheme == signature.scheme);
+        match of_scheme
+            .flat_map(|(_, all)| *all)
+            .any(|by| by.verify_signature(key, message, signature.signature()).is_ok())
+        {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(CertificateError::BadSignature.into()),
+        }
     }
 
     fn verify_tls13_signature(
@@ -113,7 +135,7 @@ impl ClientCertVerifier for ClientCheck {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match certificate::parse(certificate).filter(|parsed| parsed.version() == X509Version::V1) {
+        match of_version_1(certificate) {
             Some(old) => {
                 let key = SubjectPublicKeyInfoDer::from(old.public_key().raw);
                 verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms)

@@ -72,12 +72,30 @@ fn key(path: &Path) -> Result<PrivateKeyDer<'static>> {
 pub(super) fn certified(pair: &KeyPair, provider: &CryptoProvider) -> Result<Arc<CertifiedKey>> {
     let KeyPair { cert, key: key_file } = pair;
     let (chain, key) = (certificates(cert)?, key(key_file)?);
-    let certified = CertifiedKey::from_der(chain, key, provider).map_err(|error| anyhow!(text::of_tls(&error)));
+    let certified = with_key(chain, key, provider).map_err(|error| anyhow!(text::of_tls(&error)));
     let certified = certified.with_context(|| {
         let (cert, key) = (cert.display(), key_file.display());
         format!("the certificate {cert} and the key {key} cannot be used together")
     });
     Ok(Arc::new(certified?))
+}
+
+/// rustls would also refuse version 1, which is for the other side to judge.
+fn with_key(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    provider: &CryptoProvider,
+) -> Result<CertifiedKey, rustls::Error> {
+    let certified = CertifiedKey::new(chain, provider.key_provider.load_private_key(key)?);
+    let own = certificate::parse(certified.end_entity_cert()?).ok_or(rustls::CertificateError::BadEncoding)?;
+    if certified
+        .key
+        .public_key()
+        .is_some_and(|key| key.as_ref() != own.public_key().raw)
+    {
+        return Err(rustls::InconsistentKeys::KeyMismatch.into());
+    }
+    Ok(certified)
 }
 
 #[derive(Debug)]
@@ -148,6 +166,16 @@ pub(super) fn trusted(path: Option<&Path>) -> Result<Arc<Authorities>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_own_certificate_may_have_version_1_but_needs_its_key() {
+        let authority = crate::tls::testing::Authority::new();
+        let (own, other) = (authority.issue("own", &["own"]), authority.issue("other", &["other"]));
+        let old = authority.sign_version_1(&certificates(&own.cert).unwrap()[0]);
+        let provider = rustls::crypto::ring::default_provider();
+        let fits = |pair: &KeyPair| with_key(vec![old.clone()], key(&pair.key).unwrap(), &provider).is_ok();
+        assert!(fits(&own) && !fits(&other));
+    }
 
     #[test]
     fn notes_of_openssl_about_trust_are_ignored() {

@@ -11,6 +11,7 @@ mod ciphers;
 mod client_check;
 mod crl;
 mod dialer;
+mod ecdsa_sha512;
 mod files;
 mod hosts;
 mod listener;

@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::api::ObjectMeta;
 use taffrail_crds::{BackupPod, BackupTarget};
 
 use crate::controllers::cluster::resources::{NOBODY, container_security, security};
@@ -106,7 +107,7 @@ pub fn spec(
     containers: Vec<Container>,
     volumes: Vec<Volume>,
 ) -> PodSpec {
-    PodSpec {
+    let mut spec = PodSpec {
         restart_policy: Some("Never".into()),
         service_account_name: pod.service_account_name.clone(),
         automount_service_account_token: Some(pod.service_account_name.is_some()),
@@ -118,6 +119,31 @@ pub fn spec(
         containers,
         volumes: Some(volumes),
         ..PodSpec::default()
+    };
+    set_se_linux_level(&mut spec, pod);
+    spec
+}
+
+pub fn set_se_linux_level(spec: &mut PodSpec, pod: &BackupPod) {
+    if let Some(level) = &pod.se_linux_level {
+        let security = spec.security_context.get_or_insert_default();
+        security.se_linux_options.get_or_insert_default().level = Some(level.clone());
+    }
+}
+
+/// Adds the labels and annotations that the user wants, except those that are set already.
+pub fn add_metadata(metadata: &mut ObjectMeta, pod: &BackupPod) {
+    for (own, wanted) in [
+        (&mut metadata.labels, &pod.labels),
+        (&mut metadata.annotations, &pod.annotations),
+    ] {
+        *own = Some(
+            wanted
+                .clone()
+                .into_iter()
+                .chain(own.take().into_iter().flatten())
+                .collect(),
+        );
     }
 }
 
@@ -156,9 +182,11 @@ pub fn allocator_settings() -> EnvVar {
     variable("MIMALLOC_PURGE_DELAY", "200")
 }
 
-/// A request consists of texts and numbers, so its serialization cannot fail.
+/// A request consists of texts and numbers, so its serialization cannot fail. Kubernetes would expand `$`.
 fn text(request: &Request) -> String {
-    serde_json::to_string(request).unwrap_or_default()
+    serde_json::to_string(request)
+        .unwrap_or_default()
+        .replace('$', r"\u0024")
 }
 
 /// `keys`: the keys to mount. Empty means all.
@@ -211,7 +239,7 @@ mod tests {
 
     fn request() -> Request {
         Request::Finish(Finish {
-            folder: "/data".into(),
+            folder: "/$(data)".into(),
             data_dir: "etcd".into(),
         })
     }
@@ -262,6 +290,7 @@ mod tests {
     fn request_is_passed_in_an_environment_variable() {
         let container = tool("x", "image", &request(), &BackupPod::default(), vec![]);
         let value = container.env.unwrap()[0].value.clone().unwrap();
+        assert!(!value.contains('$'));
         assert_eq!(serde_json::from_str::<Request>(&value).unwrap(), request());
     }
 

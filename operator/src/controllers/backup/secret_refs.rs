@@ -25,7 +25,7 @@ pub enum Need {
 
 const S3: &[&[&str]] = &[&["accessKeyId"], &["secretAccessKey"]];
 const GCS: &[&[&str]] = &[&["credentials.json"]];
-const AZURE: &[&[&str]] = &[&["accountKey", "sasToken"]];
+const AZURE: &[&[&str]] = &[&["accountKey", "sasToken", "clientSecret"]];
 const IDENTITY: &[&[&str]] = &[&["identity"]];
 const CLIENT: &[&[&str]] = &[&["ca.crt"], &["tls.crt"], &["tls.key"]];
 const ROOT: &[&[&str]] = &[&["password"]];
@@ -118,6 +118,10 @@ fn missing_key(name: &str, secret: Option<&Secret>, keys: &[&[&str]]) -> Option<
             .as_ref()
             .is_some_and(|data| data.get(*key).is_some_and(|value| !value.0.is_empty()))
     };
+    // With a CA alone, the pod uses its own identity for the store.
+    if [S3, GCS, AZURE].contains(&keys) && secret.data.iter().flat_map(|data| data.keys()).eq(["ca.crt"]) {
+        return None;
+    }
     let lacking = keys.iter().find(|any| !any.iter().any(has))?;
     let message = format!("Secret {name} has no {}: add it", lacking.join(" nor "));
     Some(Problem::new("SecretMissing", message))

@@ -168,6 +168,9 @@ impl Recorder<'_> {
             }
             Some(_) => user(secret),
         });
+        // A variable, because earlier versions would refuse the flag.
+        let all_members = pods::variable("TAFFRAIL_RECORD_CLUSTER", "true");
+        let env = Some(env.into_iter().flatten().chain([all_members]).collect());
         if uses_tls {
             let files = [("cacert", "ca.crt"), ("cert", "tls.crt"), ("key", "tls.key")];
             args.extend(files.map(|(flag, file)| format!("--{flag}={CLIENT}/{file}")));
@@ -179,7 +182,13 @@ impl Recorder<'_> {
             command: Some(vec![pods::TAFFRAIL.into()]),
             args: Some(args),
             env,
-            volume_mounts: Some(mounts.to_vec()),
+            volume_mounts: Some(
+                mounts
+                    .iter()
+                    .filter(|mount| [FOLDER, CLIENT].contains(&&*mount.mount_path))
+                    .cloned()
+                    .collect(),
+            ),
             resources: self.schedule.spec.template.pod.resources.clone(),
             security_context: Some(container_security()),
             termination_message_policy: Some("FallbackToLogsOnError".into()),

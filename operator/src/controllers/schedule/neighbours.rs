@@ -18,7 +18,10 @@ const AGE_MAX: SignedDuration = SignedDuration::from_secs(15);
 
 /// The last reading of each namespace.
 #[derive(Clone, Default)]
-pub struct Neighbours(Arc<Mutex<HashMap<String, Arc<Reading>>>>);
+pub struct Neighbours(Arc<Mutex<HashMap<String, LastReading>>>);
+
+/// Locked while it is read again, so that the others wait for the result.
+type LastReading = Arc<tokio::sync::Mutex<Option<Arc<Reading>>>>;
 
 pub struct Reading {
     pub at: Timestamp,
@@ -26,37 +29,59 @@ pub struct Reading {
     pub restored: RestoreSources,
     /// Name, UID and target of each schedule.
     pub schedules: Vec<(String, Option<String>, BackupTarget)>,
+    /// Their names, by cluster.
+    pub schedules_of: HashMap<String, Vec<String>>,
+}
+
+impl Reading {
+    pub fn has(&self, schedule: &EtcdBackupSchedule) -> bool {
+        let names = self.schedules_of.get(&schedule.spec.template.cluster_ref.name);
+        names.is_some_and(|names| names.contains(&schedule.name_any()))
+    }
 }
 
 impl Neighbours {
-    /// Returns a reading that is at most some seconds old, or a new one.
+    /// Returns a reading that is at most some seconds old and suffices, or a new one.
     pub async fn read(
         &self,
         context: &Context,
         namespace: &str,
-        age_max: SignedDuration,
+        suffices: impl Fn(&Reading) -> bool,
     ) -> Result<Arc<Reading>, kube::Error> {
+        let shared = self.of(namespace);
+        let mut last = shared.lock().await;
         let now = context.now();
-        let last = self.with(|readings| readings.get(namespace).cloned());
-        if let Some(last) = last.filter(|last| now.duration_since(last.at) <= age_max.min(AGE_MAX)) {
+        if let Some(last) = last
+            .clone()
+            .filter(|last| now.duration_since(last.at) <= AGE_MAX && suffices(last))
+        {
             return Ok(last);
         }
         let every = ListParams::default();
         let clusters = Api::<EtcdCluster>::namespaced(context.client.clone(), namespace);
         let schedules = Api::<EtcdBackupSchedule>::namespaced(context.client.clone(), namespace);
         let schedules = schedules.list(&every).await?.items.into_iter();
+        let mut schedules_of = HashMap::<_, Vec<_>>::new();
+        for one in schedules.as_slice() {
+            schedules_of
+                .entry(one.spec.template.cluster_ref.name.clone())
+                .or_default()
+                .push(one.name_any());
+        }
         let reading = Arc::new(Reading {
+            schedules_of,
             at: now,
             restored: restored(&clusters.list(&every).await?.items),
             schedules: schedules
                 .map(|one| (one.name_any(), one.uid(), location(&one.spec.template.target)))
                 .collect(),
         });
-        self.with(|readings| readings.insert(namespace.to_owned(), reading.clone()));
+        *last = Some(reading.clone());
         Ok(reading)
     }
 
-    fn with<T>(&self, act: impl FnOnce(&mut HashMap<String, Arc<Reading>>) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    fn of(&self, namespace: &str) -> LastReading {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.entry(namespace.to_owned()).or_default().clone()
     }
 }

@@ -128,7 +128,9 @@ async fn observe(
     let backups = Api::<EtcdBackup>::namespaced(client.clone(), &namespace)
         .list(&params)
         .await?;
-    let neighbours = context.outlets.neighbours.read(context, &namespace, age_max).await?;
+    let asked_at = context.now();
+    let suffices = |reading: &Reading| asked_at.duration_since(reading.at) <= age_max && reading.has(&schedule);
+    let neighbours = context.outlets.neighbours.read(context, &namespace, suffices).await?;
     let results = JobResults::of(client, &namespace, &schedule.uid().unwrap_or_default()).await?;
     let clusters = Api::<EtcdCluster>::namespaced(client.clone(), &namespace);
     let cluster = clusters.get_opt(&schedule.spec.template.cluster_ref.name).await?;

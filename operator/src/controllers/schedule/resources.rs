@@ -5,7 +5,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::LocalObjectReference;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
-use taffrail_crds::{BackupRetention, EtcdBackup, EtcdBackupSchedule, MANAGED_BY, MANAGER, SCHEDULE};
+use taffrail_crds::{BACKED_UP, BackupRetention, EtcdBackup, EtcdBackupSchedule, MANAGED_BY, MANAGER, SCHEDULE};
 
 use crate::controllers::backup::jobs::{JobKind, JobLimits, job, name};
 use crate::controllers::backup::pods::{spec, tool, volumes};
@@ -28,6 +28,10 @@ pub fn backup(schedule: &EtcdBackupSchedule, time: Timestamp, verify: bool) -> E
         ),
         ..made.metadata
     };
+    // No cluster has a name that does not fit into a label.
+    let cluster = Some(made.spec.cluster_ref.name.clone()).filter(|name| name.len() <= 63);
+    made.labels_mut()
+        .extend(cluster.map(|name| (BACKED_UP.to_owned(), name)));
     made
 }
 

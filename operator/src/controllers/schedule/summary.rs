@@ -3,7 +3,9 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
-use taffrail_crds::{BackupPhase, BackupSummary, EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdClusterStatus};
+use taffrail_crds::{
+    BACKED_UP, BackupPhase, BackupSummary, EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdClusterStatus,
+};
 
 use super::cron::Timetable;
 use crate::context::Context;
@@ -21,15 +23,16 @@ pub async fn refresh(context: &Context, namespace: &str, cluster: &str) -> Resul
     let Some(found) = clusters.get_opt(cluster).await? else {
         return Ok(());
     };
-    let every = ListParams::default();
-    let mut backups = Api::<EtcdBackup>::namespaced(client.clone(), namespace)
-        .list(&every)
-        .await?
-        .items;
-    let mut schedules = Api::<EtcdBackupSchedule>::namespaced(client.clone(), namespace)
-        .list(&every)
-        .await?
-        .items;
+    // A namespace may have a thousand clusters, so those of the others are not read.
+    let (mut backups, mut schedules) = (Vec::new(), Vec::<EtcdBackupSchedule>::new());
+    for labels in [format!("{BACKED_UP}={cluster}"), format!("!{BACKED_UP}")] {
+        let api = Api::<EtcdBackup>::namespaced(client.clone(), namespace);
+        backups.extend(api.list(&ListParams::default().labels(&labels)).await?);
+    }
+    let neighbours = context.outlets.neighbours.read(context, namespace, |_| true).await?;
+    for name in neighbours.schedules_of.get(cluster).into_iter().flatten() {
+        schedules.extend(Api::namespaced(client.clone(), namespace).get_opt(name).await?);
+    }
     backups.retain(|one| one.spec.cluster_ref.name == cluster);
     schedules.retain(|one| one.spec.template.cluster_ref.name == cluster);
     let before = found.status.as_ref().and_then(|status| status.backup.clone());

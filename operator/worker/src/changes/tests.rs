@@ -233,3 +233,30 @@ async fn protected_changes_do_not_keep_newer_ones() {
     .unwrap();
     assert_eq!(scene.revisions().await, [(5, 5), (7, 7)]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn new_changes_do_not_wait_for_the_deletion_of_merged_ones() {
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+    let second = std::time::Duration::from_secs(1);
+    let config = ThrottleConfig {
+        wait_delete_per_call: 10 * second,
+        ..Default::default()
+    };
+    let slow = ThrottledStore::new(object_store::memory::InMemory::new(), config);
+    let scene = Scene {
+        store: BackupStore::around(Arc::new(slow), Arc::default(), 60 * second),
+        ..Scene::new()
+    };
+    let mut uploader = scene.uploader().await;
+    (1..=2).for_each(|revision| scene.record(revision, revision));
+    uploader.store_new_files().await.unwrap();
+    scene.record(1, 2);
+    let meanwhile = async {
+        tokio::time::sleep(second).await;
+        scene.record(3, 3);
+        tokio::time::sleep(second).await;
+        assert!(scene.revisions().await.contains(&(3, 3)));
+    };
+    tokio::join!(uploader.store_new_files(), meanwhile).0.unwrap();
+    assert_eq!(scene.revisions().await, [(1, 2), (3, 3)]);
+}

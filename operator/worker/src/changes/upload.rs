@@ -9,9 +9,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use jiff::Timestamp;
 use taffrail_crds::RecordedChanges;
-use tokio::time::sleep;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
 
 use super::name::sort;
 use super::status::SharedStatus;
@@ -71,6 +73,7 @@ async fn follow_recorder(
     }
 }
 
+#[derive(Clone)]
 pub struct Uploader<'a> {
     store: &'a BackupStore,
     request: &'a StoreChanges,
@@ -131,16 +134,40 @@ impl<'a> Uploader<'a> {
             if self.stored.iter().any(|one| one.covers(file)) {
                 continue;
             }
-            if let Some(stored) = self.upload(file).await? {
+            let beside = self.clone();
+            let uploaded = match file.last > self.last_revision {
+                true => self.upload(file).await?,
+                false => self.store_during(beside.upload(file)).await?,
+            };
+            if let Some(stored) = uploaded {
                 let merged: Vec<_> = self.stored.extract_if(.., |one| stored.covers(one)).collect();
                 self.add(stored);
-                self.delete(&merged).await?;
+                self.store_during(beside.delete(&merged)).await?;
                 if !merged.is_empty() {
                     self.remove_before(file, &local)?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// Goes on storing new files, because replacing the objects of a minute by a merged one takes seconds.
+    async fn store_during<T>(&mut self, work: impl Future<Output = Result<T, WorkFailure>>) -> Result<T, WorkFailure> {
+        let ended = Notify::new();
+        let storing = async {
+            while timeout(POLL_INTERVAL, ended.notified()).await.is_err() {
+                for file in local_files(Path::new(&self.request.folder))? {
+                    if file.first == self.last_revision + 1
+                        && let Some(stored) = self.upload(&file).await?
+                    {
+                        self.add(stored);
+                    }
+                }
+            }
+            Ok(())
+        };
+        let (done, stored) = tokio::join!(work.inspect(|_| ended.notify_one()), storing);
+        stored.and(done)
     }
 
     /// Returns None if the file was merged in the meantime.

@@ -207,12 +207,13 @@ async fn remove_orphans(
 
 fn outcome(removed: Vec<String>, kept: usize, refused: usize) -> Outcome {
     let (count, mut bytes) = (removed.len(), 0);
-    let fit = removed.into_iter().take_while(|key| {
+    // The newest ones are those that still have an EtcdBackup.
+    let fit = removed.iter().rev().take_while(|key| {
         bytes += key.len() + 3;
         bytes <= KEYS_BYTES_MAX
     });
     Outcome::Pruned {
-        keys: fit.collect(),
+        keys: removed[count - fit.count()..].to_vec(),
         count,
         kept,
         refused,

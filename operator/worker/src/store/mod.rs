@@ -24,7 +24,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use jiff::Timestamp;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutPayload};
+use object_store::{ListResult, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
 
 use super::progress::TransferProgress;
 use super::{Reason, WorkFailure};
@@ -52,6 +52,8 @@ pub struct BackupStore {
     stall: Duration,
     /// A refused deletion was logged.
     deletion_refused: Arc<AtomicBool>,
+    /// The store has refused a conditional write.
+    lacks_conditions: Arc<AtomicBool>,
 }
 
 /// An object in a listing.
@@ -81,6 +83,7 @@ impl BackupStore {
             progress,
             stall,
             deletion_refused: Arc::default(),
+            lacks_conditions: Arc::default(),
         }
     }
 
@@ -156,6 +159,9 @@ impl BackupStore {
 
     async fn put(&self, path: &Path, bytes: Bytes) -> Result<Created, WorkFailure> {
         use object_store::Error::{AlreadyExists, NotImplemented, Precondition};
+        if self.lacks_conditions.load(Ordering::Relaxed) {
+            return self.put_after_a_look(path, bytes).await;
+        }
         let put = self
             .objects
             .put_opts(path, payload(bytes.clone()), PutMode::Create.into())
@@ -172,6 +178,7 @@ impl BackupStore {
     }
 
     async fn put_after_a_look(&self, path: &Path, bytes: Bytes) -> Result<Created, WorkFailure> {
+        self.lacks_conditions.store(true, Ordering::Relaxed);
         if self.found(self.objects.head(path).await)?.is_some() {
             return Ok(Created::Exists);
         }
@@ -199,13 +206,41 @@ impl BackupStore {
 
     /// Returns the names of the directories in a directory.
     pub async fn folders(&self, folder: &str) -> Result<Vec<String>, WorkFailure> {
+        let found = self.children(folder).await?.common_prefixes;
+        Ok(found.iter().filter_map(Path::filename).map(str::to_owned).collect())
+    }
+
+    /// Fails if listings lack an object, because retention and restores to a moment rely on them.
+    pub async fn check_listed(&self, key: &str) -> Result<(), WorkFailure> {
+        let (path, folder) = (self.path(key)?, key.rsplit_once('/').map_or("", |(folder, _)| folder));
+        // Listings of some stores lag behind.
+        for _ in 0..=self.stall.as_secs() / 2 {
+            if self
+                .children(folder)
+                .await?
+                .objects
+                .iter()
+                .any(|object| object.location == path)
+            {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        let message = format!(
+            "the store has accepted {}, but does not list it, so it has put it elsewhere: set forcePathStyle for S3, and \
+            use no backslash in the prefix",
+            self.uri_of(key)
+        );
+        Err(WorkFailure::new(Reason::InvalidConfiguration, message))
+    }
+
+    async fn children(&self, folder: &str) -> Result<ListResult, WorkFailure> {
         let path = self.path(folder)?;
         let list = async {
             let listed = self.objects.list_with_delimiter(Some(&path)).await;
             listed.map_err(|error| self.failure(&error))
         };
-        let found = self.guarded(list).await?.common_prefixes;
-        Ok(found.iter().filter_map(Path::filename).map(str::to_owned).collect())
+        self.guarded(list).await
     }
 
     fn listed(&self, meta: &object_store::ObjectMeta) -> Option<Listed> {

@@ -87,11 +87,30 @@ impl BackupStore {
             progress,
             stall,
             deletion_refused: Arc::default(),
+            lacks_conditions: Arc::default(),
         })
     }
 }
 
 type SharedObjectStore = Arc<dyn ObjectStore>;
+
+/// Such a Secret goes with the identity of the pod. The kubelet adds files whose names begin with dots.
+fn has_only_ca(secret: &Path) -> bool {
+    let names = std::fs::read_dir(secret)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|file| file.file_name());
+    names
+        .filter(|name| !name.as_encoded_bytes().starts_with(b"."))
+        .eq(["ca.crt"])
+}
+
+/// No bucket can be put in front of an IP address.
+fn is_path_style(target: &S3Target) -> bool {
+    let endpoint = target.endpoint.as_deref().and_then(|url| url::Url::parse(url).ok());
+    target.force_path_style || endpoint.is_some_and(|url| url.domain().is_none())
+}
 
 fn amazon(
     target: &S3Target,
@@ -99,7 +118,7 @@ fn amazon(
     progress: &Arc<TransferProgress>,
     retries: RetryConfig,
 ) -> Result<SharedObjectStore, WorkFailure> {
-    let builder = match target.credentials_secret_ref.is_some() {
+    let builder = match target.credentials_secret_ref.is_some() && !has_only_ca(&mount_paths.credentials) {
         true => s3_keys(&mount_paths.credentials)?,
         false => AmazonS3Builder::from_env(),
     };
@@ -119,9 +138,18 @@ fn s3_settings(mut builder: AmazonS3Builder, target: &S3Target) -> Result<Amazon
         .with_region(region.unwrap_or_else(|| REGION.into()))
         // Some S3-compatible servers do not support bulk deletion.
         .with_disable_bulk_delete(true)
-        .with_virtual_hosted_style_request(!target.force_path_style);
+        .with_virtual_hosted_style_request(!is_path_style(target));
     if let Some(endpoint) = &target.endpoint {
         builder = builder.with_allow_http(true).with_endpoint(address(endpoint, target)?);
+    }
+    if let Some(key) = &target.kms_key_id {
+        builder = builder.with_sse_kms_encryption(key);
+    }
+    if let Some(kind) = &target.server_side_encryption {
+        let setting = "aws_server_side_encryption"
+            .parse()
+            .map_err(|error| invalid_target(&error))?;
+        builder = builder.with_config(setting, kind);
     }
     // AWS requires a checksum in buckets with object lock. Some other servers do not support it.
     let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
@@ -155,7 +183,7 @@ fn address(endpoint: &str, target: &S3Target) -> Result<String, WorkFailure> {
     let (scheme, host) = endpoint
         .split_once("://")
         .ok_or_else(|| invalid(&format!("{endpoint} is not a valid URL")))?;
-    Ok(match target.force_path_style {
+    Ok(match is_path_style(target) {
         true => endpoint.to_owned(),
         false => format!("{scheme}://{}.{host}", target.bucket),
     })
@@ -167,7 +195,7 @@ fn google(
     progress: &Arc<TransferProgress>,
     retries: RetryConfig,
 ) -> Result<SharedObjectStore, WorkFailure> {
-    let builder = match target.credentials_secret_ref.is_some() {
+    let builder = match target.credentials_secret_ref.is_some() && !has_only_ca(&mount_paths.credentials) {
         true => GoogleCloudStorageBuilder::new()
             .with_service_account_key(needed(&mount_paths.credentials, "credentials.json")?),
         false => GoogleCloudStorageBuilder::from_env(),
@@ -185,7 +213,7 @@ fn microsoft(
     progress: &Arc<TransferProgress>,
     retries: RetryConfig,
 ) -> Result<SharedObjectStore, WorkFailure> {
-    let mut builder = match target.credentials_secret_ref.is_some() {
+    let mut builder = match target.credentials_secret_ref.is_some() && !has_only_ca(&mount_paths.credentials) {
         true => azure_keys(&mount_paths.credentials)?,
         false => MicrosoftAzureBuilder::from_env(),
     };
@@ -210,7 +238,16 @@ fn azure_keys(folder: &Path) -> Result<MicrosoftAzureBuilder, WorkFailure> {
             let pairs = pairs(&token);
             Ok(builder.with_sas_authorization(pairs))
         }
-        (None, None) => Err(invalid("the Secret of the target needs accountKey or sasToken")),
+        (None, None) => match text(folder, "clientSecret")? {
+            Some(secret) => Ok(builder.with_client_secret_authorization(
+                needed(folder, "clientId")?,
+                secret,
+                needed(folder, "tenantId")?,
+            )),
+            None => Err(invalid(
+                "the Secret of the target needs accountKey, sasToken or clientSecret",
+            )),
+        },
     }
 }
 
@@ -250,6 +287,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_keys_of_a_secret_say_how_to_log_in() {
+        let secret = tempfile::tempdir().unwrap();
+        let add = |keys: &[&str]| {
+            keys.iter()
+                .for_each(|key| std::fs::write(secret.path().join(key), "x").unwrap())
+        };
+        add(&["..data", "ca.crt"]);
+        assert!(has_only_ca(secret.path()));
+        add(&["clientId", "clientSecret"]);
+        assert!(!has_only_ca(secret.path()));
+        assert!(azure_keys(secret.path()).unwrap_err().message.contains("tenantId"));
+        add(&["tenantId"]);
+        assert!(azure_keys(secret.path()).is_ok());
+    }
+
+    #[test]
     fn uploads_to_aws_have_a_checksum() {
         let table = [
             (None, true),
@@ -262,11 +315,9 @@ mod tests {
             for force_path_style in [true, false] {
                 let target = S3Target {
                     bucket: "backups".into(),
-                    prefix: None,
-                    region: None,
                     endpoint: endpoint.map(String::from),
                     force_path_style,
-                    credentials_secret_ref: None,
+                    ..S3Target::default()
                 };
                 let builder = s3_settings(AmazonS3Builder::new(), &target).unwrap();
                 let checksum = builder.get_config_value(&AmazonS3ConfigKey::Checksum);

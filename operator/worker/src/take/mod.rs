@@ -100,6 +100,11 @@ async fn commit(
     streamed: Streamed,
 ) -> Result<Artifact, WorkFailure> {
     store.check_size(key, streamed.object.bytes).await?;
+    if let Err(failure) = store.check_listed(key).await {
+        // Retention would never find it.
+        store.delete_if_allowed(key).await?;
+        return Err(failure);
+    }
     let Streamed {
         object,
         summary,

@@ -105,10 +105,10 @@ pub fn s3(server: &FakeS3, bucket: &str) -> BackupTarget {
     let s3 = S3Target {
         bucket: bucket.into(),
         prefix: Some("etcd".into()),
-        region: None,
         endpoint: Some(server.url.clone()),
         force_path_style: true,
         credentials_secret_ref: Some(SecretRef { name: "keys".into() }),
+        ..S3Target::default()
     };
     BackupTarget {
         s3: Some(s3),

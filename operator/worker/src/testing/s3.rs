@@ -39,6 +39,9 @@ pub enum Trouble {
     LosesAByte,
     /// Stores the next object, but answers with status 500.
     LosesAnAnswer,
+    ListsNothing,
+    /// A policy denies new objects without this header and value.
+    Demands(&'static str, &'static str),
 }
 
 #[derive(Default)]
@@ -108,6 +111,12 @@ async fn answer(request: Request, state: Arc<Mutex<State>>) -> Response {
             return error(500, "InternalError");
         }
         Trouble::Locked(text) if parts.method == Method::DELETE && key.contains(text) => {
+            return error(403, "AccessDenied");
+        }
+        Trouble::Demands(header, value)
+            if (query.starts_with("uploads") || parts.method == Method::PUT && query.is_empty())
+                && parts.headers.get(header).is_none_or(|sent| sent != value) =>
+        {
             return error(403, "AccessDenied");
         }
         Trouble::PartFails if query.contains("partNumber") => return error(400, "EntityTooSmall"),
@@ -183,27 +192,27 @@ impl State {
         let pairs: BTreeMap<_, _> = url::form_urlencoded::parse(query.as_bytes()).into_owned().collect();
         let prefix = pairs.get("prefix").cloned().unwrap_or_default();
         self.listed.push(prefix.clone());
-        if pairs.contains_key("delimiter") {
-            let below = self
-                .objects
-                .keys()
-                .filter_map(|key| key.strip_prefix(&prefix)?.split_once('/'));
-            let folders: BTreeSet<_> = below.map(|(folder, _)| folder).collect();
-            let folders = folders
-                .iter()
-                .map(|folder| format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>"));
-            return xml(&format!(
-                "<ListBucketResult>{}</ListBucketResult>",
-                folders.collect::<String>()
-            ));
-        }
-        let found = self.objects.iter().filter(|(key, _)| key.starts_with(&prefix)).map(|(key, bytes)| {
+        let folder = |key: &String| {
+            Some(
+                key.strip_prefix(&prefix)?
+                    .split_once(pairs.get("delimiter")?)?
+                    .0
+                    .to_owned(),
+            )
+        };
+        let folders: BTreeSet<_> = self.objects.keys().filter_map(folder).collect();
+        let folders = folders
+            .iter()
+            .map(|folder| format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>"));
+        let is_listed =
+            |key: &String| key.starts_with(&prefix) && folder(key).is_none() && self.trouble != Trouble::ListsNothing;
+        let found = self.objects.iter().filter(|(key, _)| is_listed(key)).map(|(key, bytes)| {
             let size = bytes.len();
             format!("<Contents><Key>{key}</Key><Size>{size}</Size><LastModified>2026-11-20T00:00:00.000Z</LastModified></Contents>")
         });
         xml(&format!(
             "<ListBucketResult>{}</ListBucketResult>",
-            found.collect::<String>()
+            found.chain(folders).collect::<String>()
         ))
     }
 

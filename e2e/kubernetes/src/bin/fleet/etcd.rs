@@ -43,6 +43,7 @@ pub async fn serve(fakes: Arc<FakeMembers>, client: Client) -> Result<()> {
     let router = services
         .into_axum_router()
         .route("/version", get(async || VERSIONS))
+        .route("/status", get(async || crate::backups::recorder_status()))
         .route("/readyz", get(async || "ok"))
         .route("/metrics", get(async || ""));
     let certificates = Arc::new(ServerCertificates {
@@ -78,9 +79,9 @@ async fn accept_connection(
     let IpAddr::V4(address) = stream.local_addr()?.ip() else {
         return Ok(());
     };
-    let identity = fakes.identity(address).context("no member has this address")?;
     match certificates {
         Some(certificates) => {
+            let identity = fakes.identity(address).context("no member has this address")?;
             let config = certificates.of(&identity.cluster).await?;
             serve_http(TlsAcceptor::from(config).accept(stream).await?, router, address).await
         }

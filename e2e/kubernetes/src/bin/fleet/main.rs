@@ -4,6 +4,7 @@
 //! The API server and the operator are real. Kubelets and members are fakes: see [`pods`] and [`members`]. Run by
 //! e2e/fleet.
 
+mod backups;
 mod etcd;
 mod measure;
 mod members;
@@ -18,9 +19,15 @@ use clap::Parser;
 /// Measures an operator that manages very many EtcdClusters.
 #[derive(Parser)]
 pub struct Arguments {
-    /// Number of EtcdClusters, with three members each.
+    /// Number of EtcdClusters.
     #[arg(long, default_value_t = 1000)]
     pub clusters: usize,
+    /// Members of each.
+    #[arg(long, default_value_t = 3)]
+    pub replicas: usize,
+    /// Put all into one namespace, and measure again with schedules that record changes.
+    #[arg(long)]
+    pub backups: bool,
     /// Process ID of the operator.
     #[arg(long)]
     pub operator: u32,

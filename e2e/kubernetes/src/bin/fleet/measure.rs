@@ -41,7 +41,7 @@ pub async fn run(arguments: &Arguments, fakes: &FakeMembers, client: Client) -> 
     let statuses = ClusterStatuses::default();
     tokio::spawn(follow(client.clone(), statuses.clone()));
     let start = Instant::now();
-    create(arguments.clusters, &client).await?;
+    create(arguments, &client).await?;
     println!(
         "{} EtcdClusters created after {} s",
         arguments.clusters,
@@ -49,26 +49,38 @@ pub async fn run(arguments: &Arguments, fakes: &FakeMembers, client: Client) -> 
     );
     wait_until_ready(arguments, &statuses, start).await?;
     measure_idle(arguments).await?;
+    if arguments.backups {
+        crate::backups::schedule(&client, &key(arguments, 0).0).await?;
+        measure_idle(arguments).await?;
+    }
     measure_failures(arguments, fakes, &statuses).await
 }
 
-fn key(number: usize) -> Key {
+fn key(arguments: &Arguments, number: usize) -> Key {
     (
-        format!("fleet-{}", number / CLUSTERS_PER_NAMESPACE),
+        format!(
+            "fleet-{}",
+            if arguments.backups {
+                0
+            } else {
+                number / CLUSTERS_PER_NAMESPACE
+            }
+        ),
         format!("etcd-{number}"),
     )
 }
 
-async fn create(count: usize, client: &Client) -> Result<()> {
+async fn create(arguments: &Arguments, client: &Client) -> Result<()> {
+    let count = arguments.clusters;
     let namespaces: Api<Namespace> = Api::all(client.clone());
-    for number in (0..count).step_by(CLUSTERS_PER_NAMESPACE) {
-        let namespace = serde_json::from_value(json!({"metadata": {"name": key(number).0}}))?;
+    for name in BTreeSet::from_iter((0..count).map(|number| key(arguments, number).0)) {
+        let namespace = serde_json::from_value(json!({"metadata": {"name": name}}))?;
         namespaces.create(&PostParams::default(), &namespace).await?;
     }
     let creations = futures::stream::iter(0..count).map(|number| async move {
-        let (namespace, name) = key(number);
+        let (namespace, name) = key(arguments, number);
         let object = json!({"apiVersion": "etcd.taffrail.dev/v1alpha1", "kind": "EtcdCluster",
-                            "metadata": {"name": name}, "spec": {"storage": {"size": "1Gi"}}});
+                            "metadata": {"name": name}, "spec": {"replicas": arguments.replicas, "storage": {"size": "1Gi"}}});
         let clusters: Api<EtcdCluster> = Api::namespaced(client.clone(), &namespace);
         clusters
             .create(&PostParams::default(), &serde_json::from_value(object)?)
@@ -196,7 +208,7 @@ fn count_requests(audit: &Path) -> Result<BTreeMap<String, u64>> {
 async fn measure_failures(arguments: &Arguments, fakes: &FakeMembers, statuses: &ClusterStatuses) -> Result<()> {
     let mut durations = Vec::new();
     for number in 0..arguments.failures {
-        let cluster = key(number * arguments.clusters / arguments.failures.max(1));
+        let cluster = key(arguments, number * arguments.clusters / arguments.failures.max(1));
         let name = fakes
             .set_hanging(&cluster, true)
             .context("the cluster does not exist")?;

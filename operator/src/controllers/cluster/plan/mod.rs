@@ -52,7 +52,7 @@ pub const PAUSED: &str = "spec.paused is true: the operator does not change or r
 type PlanRule = fn(&Observed, &DesiredState) -> Option<Plan>;
 
 /// Sorted by priority.
-const RULES: [PlanRule; 23] = [
+const RULES: [PlanRule; 24] = [
     roll_back::advance,
     recover::advance,
     leftovers::adopt,
@@ -60,6 +60,7 @@ const RULES: [PlanRule; 23] = [
     leave::finish,
     hibernate::hibernate,
     begin::recreate_member,
+    volumes::correct_first,
     restore::restore_first_volume,
     begin::create_first_member,
     orphans::disown_stray_pod,

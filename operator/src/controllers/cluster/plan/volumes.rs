@@ -1,10 +1,11 @@
-//! Grows volumes while members run.
+//! Grows volumes while members run, and corrects a first one that cannot be created.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
-use taffrail_crds::bytes_of;
+use taffrail_crds::{Leaving, LeavingReason, bytes_of};
 
 use super::{Phase, Plan, Step};
+use crate::controllers::cluster::desired::DesiredState;
 use crate::controllers::cluster::observe::Observed;
 
 pub fn grow(observed: &Observed) -> Option<Plan> {
@@ -19,6 +20,35 @@ pub fn grow(observed: &Observed) -> Option<Plan> {
         step,
         format!("expanding {} to {desired}", small.name_any()),
     ))
+}
+
+/// Kubernetes changes neither class nor size of a claim without a volume. Later members are replaced if they do not start.
+pub fn correct_first(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
+    let [first] = &observed.members[..] else { return None };
+    let claim = first.volume.as_ref().filter(|claim| is_unborn(observed, claim))?;
+    let is_outdated = first.record.spec.class_name != desired.class_name
+        || requested(claim) != bytes_of(&observed.cluster.spec.storage.size);
+    let why = format!(
+        "the claim {} has no volume yet, and spec.storage has changed",
+        claim.name_any()
+    );
+    let step = Step::StartMemberRemoval {
+        member: first.name().to_owned(),
+        leaving: Leaving {
+            reason: LeavingReason::Replaced,
+            message: why.clone(),
+        },
+    };
+    (is_outdated && first.record.spec.seed && !first.was_listed()).then(|| Plan::new(Phase::Creating, step, why))
+}
+
+/// Returns whether the claim belongs to a cluster that has not started, and neither has data nor is about to get any.
+fn is_unborn(observed: &Observed, claim: &PersistentVolumeClaim) -> bool {
+    let is_empty = claim
+        .spec
+        .as_ref()
+        .is_some_and(|spec| spec.volume_name.is_none() && spec.data_source.is_none() && spec.data_source_ref.is_none());
+    is_empty && capacity(claim).is_none() && observed.cluster_id().is_none()
 }
 
 fn requested_size(claim: &PersistentVolumeClaim) -> Option<&str> {
@@ -36,7 +66,13 @@ fn claims(observed: &Observed) -> impl Iterator<Item = &PersistentVolumeClaim> {
 
 pub fn largest_claim_size(observed: &Observed) -> Option<&str> {
     claims(observed)
-        .filter_map(requested_size)
+        .filter_map(|claim| {
+            if is_unborn(observed, claim) {
+                Some("0")
+            } else {
+                requested_size(claim)
+            }
+        })
         .max_by_key(|size| bytes_of(size))
 }
 

@@ -48,6 +48,7 @@ pub fn adopter(inputs: &PodInputs, old: &RunningCluster, image: &str) -> Pod {
         metadata,
         spec: Some(PodSpec {
             restart_policy: Some("Always".into()),
+            priority_class_name: template.priority_class_name.clone(),
             ..pods::spec(&placement, &template.image_pull_secrets, vec![container], volumes)
         }),
         status: None,
@@ -62,6 +63,16 @@ fn container(inputs: &PodInputs, old: &RunningCluster, image: &str, mounts: Vec<
         command: Some(vec![pods::TAFFRAIL.into()]),
         args: Some(args(inputs, old)),
         ports: Some(vec![port("client", CLIENT_PORT), port("metrics", METRICS_PORT)]),
+        // All clients depend on this pod, so it must not be the first to be evicted.
+        resources: Some(
+            inputs
+                .cluster
+                .spec
+                .pod_template
+                .resources
+                .clone()
+                .unwrap_or_else(super::pod::default_requests),
+        ),
         volume_mounts: Some(mounts),
         readiness_probe: Some(Probe {
             period_seconds: Some(2),

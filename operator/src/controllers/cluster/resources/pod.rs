@@ -188,13 +188,14 @@ fn container(inputs: &PodInputs, record: &EtcdMember) -> Container {
         liveness_probe: Some(probe("/livez", 10, 30)),
         readiness_probe: Some(probe("/readyz", 2, 2)),
         security_context: Some(container_security()),
+        termination_message_policy: Some("FallbackToLogsOnError".into()),
         volume_mounts: Some(mounts(inputs)),
         ..Container::default()
     }
 }
 
 /// Default requests. Pods without any are evicted first; these are small enough for every node.
-fn default_requests() -> ResourceRequirements {
+pub(super) fn default_requests() -> ResourceRequirements {
     let requests = [("cpu", "10m"), ("memory", "64Mi")];
     ResourceRequirements {
         requests: Some(

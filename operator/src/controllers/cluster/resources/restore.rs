@@ -40,6 +40,7 @@ pub fn restore_pod(
 ) -> Pod {
     let mut made = pod(inputs, record);
     made.metadata.name = Some(restore_name(&record.name_any()));
+    pods::add_metadata(&mut made.metadata, &restore.pod);
     // The pod belongs to the cluster but is not a member.
     for label in [CLUSTER, MEMBER, ROLE] {
         made.metadata.labels.get_or_insert_default().remove(label);
@@ -66,6 +67,7 @@ pub fn restore_pod(
     spec.restart_policy = Some("Never".into());
     spec.hostname = None;
     spec.subdomain = None;
+    pods::set_se_linux_level(spec, &restore.pod);
     if let Some(account) = &restore.pod.service_account_name {
         spec.service_account_name = Some(account.clone());
         spec.automount_service_account_token = Some(true);
@@ -97,9 +99,10 @@ pub fn check_pod(cluster: &EtcdCluster, names: &ObjectNames, backup: &RestoreSta
         other => other,
     };
     let mut metadata = meta(cluster, check_name(names));
+    metadata.annotations = Some([(CHECKED.to_owned(), backup_hash(backup))].into());
+    pods::add_metadata(&mut metadata, &backup.pod);
     // The pod belongs to the cluster but is not a member.
     metadata.labels.get_or_insert_default().remove(CLUSTER);
-    metadata.annotations = Some([(CHECKED.to_owned(), backup_hash(backup))].into());
     let container = pods::tool("check", image, &request, &backup.pod, mounts);
     let pull_secrets = &cluster.spec.pod_template.image_pull_secrets;
     Pod {

@@ -87,8 +87,12 @@ impl ClientStream {
             watch_id,
             options: WatchOptions::of(&create),
             next: create.start_revision,
-            progress_requested: false,
+            progress_requested: self.pending_progress.is_some(),
         };
+        // The client takes the answer for all of its watchers, and so for this one, whose history is not sent yet.
+        if let Some(pending_progress) = &mut self.pending_progress {
+            pending_progress.missing.insert(watch_id);
+        }
         self.watchers.insert(watch_id, target.clone());
         self.hub.add(target, create.start_revision, watcher);
         None

@@ -102,11 +102,11 @@ impl ClientWatcher {
     /// Returns a message about the progress: a response if the client requested it, or a notification if the client
     /// wants them and it is not outdated.
     pub fn progress(&mut self, response: &WatchResponse) -> Option<StreamMessage> {
-        let header = response.header?;
-        if std::mem::take(&mut self.progress_requested) && response.watch_id < 0 {
+        let header = response.header.filter(|header| header.revision + 1 >= self.next)?;
+        if response.watch_id < 0 && std::mem::take(&mut self.progress_requested) {
             return Some(StreamMessage::Progressed(self.watch_id, header));
         }
-        let is_news = self.options.progress && response.watch_id >= 0 && header.revision + 1 >= self.next;
+        let is_news = self.options.progress && response.watch_id >= 0;
         is_news.then(|| StreamMessage::Response(self.answer(response)))
     }
 
@@ -226,6 +226,8 @@ pub(super) mod tests {
         assert!(watcher(9, WatchOptions::default()).0.progress(&at(9)).is_none());
         let (mut watcher, _heard) = watcher(9, WatchOptions::default());
         watcher.progress_requested = true;
+        assert!(watcher.progress(&WatchResponse { watch_id: -1, ..at(7) }).is_none());
+        assert!(watcher.progress(&at(9)).is_none(), "a notification is no answer");
         let answer = WatchResponse { watch_id: -1, ..at(9) };
         assert!(matches!(
             watcher.progress(&answer),

@@ -11,7 +11,7 @@ use super::client_watcher::{ClientWatcher, StreamMessage};
 use super::shared_watch::{Delivery, ResponseOutcome, SharedWatch};
 use super::target::WatchTarget;
 use super::upstream;
-use crate::etcd_client::EtcdClient;
+use crate::etcd_client::{EtcdClient, WatchCursor};
 use crate::proxy::grpc_proxy::pages::ProxyMetrics;
 
 pub struct ProxyWatchHub {
@@ -63,10 +63,7 @@ impl ProxyWatchHub {
         let id = state.last_id;
         let task = tokio::spawn(upstream::run(self.clone(), target.clone(), id));
         let shared_watch = SharedWatch {
-            start,
-            next: 0,
-            started: false,
-            is_open: false,
+            cursor: WatchCursor::new(start),
             watchers: [(watcher.id(), watcher)].into(),
             upstream: None,
             task: Some(task.abort_handle()),
@@ -115,12 +112,7 @@ impl ProxyWatchHub {
         let mut state = self.state();
         let shared_watch = state.shared_watch(target, id)?;
         shared_watch.upstream = Some(upstream);
-        shared_watch.is_open = false;
-        Some(if shared_watch.started {
-            shared_watch.next
-        } else {
-            shared_watch.start
-        })
+        Some(shared_watch.cursor.reconnect())
     }
 
     /// Processes a response of a member. Returns the messages for the clients.
@@ -142,8 +134,8 @@ impl ProxyWatchHub {
         let mut state = self.state();
         let Some(next) = state
             .shared_watch(target, id)
-            .filter(|shared_watch| shared_watch.started)
-            .map(|shared_watch| shared_watch.next)
+            .filter(|shared_watch| shared_watch.cursor.was_created())
+            .map(|shared_watch| shared_watch.cursor.next())
         else {
             return false;
         };

@@ -9,17 +9,10 @@ use tokio::task::AbortHandle;
 
 use super::client_watcher::{ClientWatcher, ClientWatcherId, StreamMessage, StreamQueue};
 use super::target::progress;
+use crate::etcd_client::{Received, WatchCursor};
 
 pub struct SharedWatch {
-    /// The start revision of the first watcher; 0 means the next revision.
-    pub start: i64,
-    /// All events below this revision were delivered to all watchers.
-    pub next: i64,
-    /// Whether the member has created the upstream watcher.
-    pub started: bool,
-    /// The same on the present connection. Before that, the member's progress says nothing about this watch: etcd answers
-    /// such a request at once, and keeps events back until it has sent `created`.
-    pub is_open: bool,
+    pub cursor: WatchCursor,
     pub watchers: BTreeMap<ClientWatcherId, ClientWatcher>,
     pub upstream: Option<mpsc::Sender<WatchRequest>>,
     pub task: Option<AbortHandle>,
@@ -40,12 +33,17 @@ pub struct ResponseOutcome {
 impl SharedWatch {
     /// Processes a response of the member.
     pub fn handle_response(&mut self, response: &WatchResponse) -> ResponseOutcome {
-        let deliveries = match response {
-            response if response.canceled => self.on_canceled(response),
-            response if response.created => self.on_created(response),
-            response if response.events.is_empty() => self.on_progress(response),
-            response => self.on_events(response),
+        let has_history = self.cursor.next() > 0;
+        let deliveries = match self.cursor.receive(response) {
+            Received::Canceled => self.on_canceled(response),
+            Received::Created { is_first } => self.on_created(response, is_first, has_history),
+            Received::Progress => self.each(|watcher| watcher.progress(response)),
+            Received::Events => self.each(|watcher| watcher.events(response).map(StreamMessage::Response)),
+            Received::Nothing => Vec::new(),
         };
+        for watcher in self.watchers.values_mut() {
+            watcher.next = watcher.next.max(self.cursor.next());
+        }
         ResponseOutcome {
             deliveries,
             over: response.canceled,
@@ -53,75 +51,40 @@ impl SharedWatch {
     }
 
     /// Watchers that were already created get the end of the watch, not a failed creation.
-    fn on_canceled(&self, response: &WatchResponse) -> Vec<Delivery> {
+    fn on_canceled(&mut self, response: &WatchResponse) -> Vec<Delivery> {
         self.all(&WatchResponse {
-            created: response.created && !self.started,
+            created: response.created && !self.cursor.was_created(),
             ..response.clone()
         })
     }
 
     /// Clients are not notified when an upstream watcher is created again after its connection broke.
-    fn on_created(&mut self, response: &WatchResponse) -> Vec<Delivery> {
-        self.is_open = true;
-        if self.started || self.start > 0 || self.watchers.values().any(|watcher| watcher.progress_requested) {
+    fn on_created(&mut self, response: &WatchResponse, is_first: bool, has_history: bool) -> Vec<Delivery> {
+        if has_history || self.watchers.values().any(|watcher| watcher.progress_requested) {
             // The response shows that all past events were sent, even if there were none.
             self.request_progress();
         }
-        if std::mem::replace(&mut self.started, true) {
-            return Vec::new();
-        }
-        let now = response.header.unwrap_or_default().revision;
-        self.next = if self.start > 0 { self.start } else { now + 1 };
-        self.advance();
-        self.all(response)
+        if is_first { self.all(response) } else { Vec::new() }
     }
 
-    fn on_progress(&mut self, response: &WatchResponse) -> Vec<Delivery> {
-        if !self.is_open {
-            return Vec::new();
-        }
+    fn all(&mut self, response: &WatchResponse) -> Vec<Delivery> {
+        self.each(|watcher| Some(StreamMessage::Response(watcher.answer(response))))
+    }
+
+    fn each(&mut self, message: impl Fn(&mut ClientWatcher) -> Option<StreamMessage>) -> Vec<Delivery> {
         let deliveries = self.watchers.values_mut().filter_map(|watcher| {
-            let message = watcher.progress(response)?;
-            Some(delivery(watcher, message))
+            Some(Delivery {
+                message: message(watcher)?,
+                to: watcher.stream_queue.clone(),
+            })
         });
-        let deliveries = deliveries.collect();
-        self.next = self.next.max(response.header.unwrap_or_default().revision + 1);
-        self.advance();
-        deliveries
-    }
-
-    fn on_events(&mut self, response: &WatchResponse) -> Vec<Delivery> {
-        let deliveries = self.watchers.values().filter_map(|watcher| {
-            let events = watcher.events(response)?;
-            Some(delivery(watcher, StreamMessage::Response(events)))
-        });
-        let deliveries = deliveries.collect();
-        let revisions = response.events.iter().filter_map(|event| event.kv.as_ref());
-        let last = revisions.map(|kv| kv.mod_revision).max().unwrap_or(0);
-        self.next = self.next.max(last + 1);
-        self.advance();
-        deliveries
-    }
-
-    fn all(&self, response: &WatchResponse) -> Vec<Delivery> {
-        let deliveries = self
-            .watchers
-            .values()
-            .map(|watcher| delivery(watcher, StreamMessage::Response(watcher.answer(response))));
         deliveries.collect()
-    }
-
-    fn advance(&mut self) {
-        let next = self.next;
-        self.watchers
-            .values_mut()
-            .for_each(|watcher| watcher.next = watcher.next.max(next));
     }
 
     /// Returns whether watchers that have received everything below `next` can move to this shared watch without
     /// missing events.
     pub fn serves(&self, next: i64) -> bool {
-        self.started && self.next <= next
+        self.cursor.was_created() && self.cursor.next() <= next
     }
 
     pub fn add_watchers(&mut self, watchers: BTreeMap<ClientWatcherId, ClientWatcher>) {
@@ -134,7 +97,7 @@ impl SharedWatch {
 
     /// Waits until the watch exists. A request that does not fit into the queue is dropped, because clients repeat it.
     pub fn request_progress(&self) {
-        if let Some(upstream) = self.upstream.as_ref().filter(|_| self.is_open) {
+        if let Some(upstream) = self.upstream.as_ref().filter(|_| self.cursor.is_open()) {
             let _ = upstream.try_send(progress());
         }
     }
@@ -148,13 +111,6 @@ impl Drop for SharedWatch {
     }
 }
 
-fn delivery(watcher: &ClientWatcher, message: StreamMessage) -> Delivery {
-    Delivery {
-        to: watcher.stream_queue.clone(),
-        message,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::client_watcher::WatchOptions;
@@ -163,10 +119,7 @@ mod tests {
 
     fn shared_watch(start: i64) -> SharedWatch {
         SharedWatch {
-            start,
-            next: 0,
-            started: false,
-            is_open: false,
+            cursor: WatchCursor::new(start),
             watchers: listening(7, 0),
             upstream: None,
             task: None,
@@ -209,9 +162,12 @@ mod tests {
                 .len(),
             1
         );
-        assert_eq!((shared_watch.next, shared_watch.watchers[&(1, 7)].next), (9, 9));
+        assert_eq!(
+            (shared_watch.cursor.next(), shared_watch.watchers[&(1, 7)].next),
+            (9, 9)
+        );
         shared_watch.handle_response(&WatchResponse { watch_id: -1, ..at(10) });
-        assert_eq!(shared_watch.next, 11);
+        assert_eq!(shared_watch.cursor.next(), 11);
     }
 
     /// etcd answers a request for progress at once, also while it keeps events back because `created` was not sent yet.
@@ -222,7 +178,7 @@ mod tests {
         for _ in 0..2 {
             assert!(shared_watch.handle_response(&progress).deliveries.is_empty());
             shared_watch.handle_response(&created(10));
-            let next = shared_watch.next;
+            let next = shared_watch.cursor.next();
             let event = changes(&[(0, next)]);
             assert_eq!(
                 shared_watch.handle_response(&event).deliveries.len(),
@@ -230,7 +186,7 @@ mod tests {
                 "revision {next}"
             );
             // The connection breaks, and another one is opened.
-            shared_watch.is_open = false;
+            shared_watch.cursor.reconnect();
         }
     }
 

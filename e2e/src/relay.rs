@@ -10,14 +10,15 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use crate::wait::TIMEOUT;
-
+/// The sender may be a pod that has yet to start.
+const TIMEOUT: Duration = Duration::from_secs(420);
 const CHUNK_BYTES: usize = 64 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mode {
     Pass,
+    Delay(Duration),
     Hold,
     Cut,
 }
@@ -44,6 +45,17 @@ impl Relay {
         let traffic = Arc::<Traffic>::default();
         tokio::spawn(accept(listener, server, watched, traffic.clone()));
         Ok(Self { address, mode, traffic })
+    }
+
+    pub async fn on_loopback(server: String) -> Self {
+        Self::start([127, 0, 0, 1].into(), server)
+            .await
+            .expect("a port is free")
+    }
+
+    /// Lets everything arrive this much later.
+    pub fn delay(&self, by: Duration) {
+        self.mode.send_replace(Mode::Delay(by));
     }
 
     pub fn resume(&self) {
@@ -103,6 +115,7 @@ async fn relay(mut client: TcpStream, server: String, mut mode: watch::Receiver<
     let Ok(mut server) = TcpStream::connect(server).await else {
         return;
     };
+    let _ = (client.set_nodelay(true), server.set_nodelay(true));
     let (up_mode, down_mode) = (mode.clone(), mode.clone());
     let (mut client_read, mut client_write) = client.split();
     let (mut server_read, mut server_write) = server.split();
@@ -128,6 +141,10 @@ async fn copy(
         let count = from.read(&mut chunk).await?;
         if count == 0 {
             return Ok(());
+        }
+        let current = *mode.borrow();
+        if let Mode::Delay(by) = current {
+            tokio::time::sleep(by).await;
         }
         let resumed = mode.wait_for(|mode| *mode != Mode::Hold).await;
         resumed.map_err(|_| io::ErrorKind::ConnectionAborted)?;
