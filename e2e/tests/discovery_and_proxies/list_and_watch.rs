@@ -38,6 +38,8 @@ async fn no_event_is_lost_between_a_list_and_its_watch() {
 async fn list_and_watch(port: &Client, network: &Relay, member: &Client) {
     let lists = Cell::new(0);
     let listing = join_all((0..CLIENTS).map(|_| async {
+        // This library closes a connection after about a thousand streams that were dropped while they received.
+        let port = Client::new(port.address());
         while lists.get() < if is_thorough() { 10_000 } else { 400 } {
             let list = wait::until("a list", async || port.kv().range(range("lw/", "lw0")).await.ok()).await;
             let next = revision(&list.get_ref().header) + 1;

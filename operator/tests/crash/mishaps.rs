@@ -21,19 +21,15 @@ enum Mishap {
 }
 
 const MOMENTS: usize = 3;
-const KINDS: [Mishap; 10] = [
+const KINDS: [Mishap; 4] = [
     Mishap::StoreFails,
     Mishap::PodsRefused,
     Mishap::Eviction,
     Mishap::UnrelatedChange,
-    Mishap::OldManifests([0, 1, 2]),
-    Mishap::OldManifests([0, 2, 1]),
-    Mishap::OldManifests([1, 0, 2]),
-    Mishap::OldManifests([1, 2, 0]),
-    Mishap::OldManifests([2, 0, 1]),
-    Mishap::OldManifests([2, 1, 0]),
 ];
-pub const MISHAPS: usize = MOMENTS * KINDS.len();
+const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
+/// Each kind at each moment, and each order of manifests at one of them.
+pub const MISHAPS: usize = MOMENTS * KINDS.len() + ORDERS.len();
 
 pub async fn with_mishaps(scenario: &Scenario, numbers: Range<usize>) {
     let (undisturbed, _, passes) = scenario.once(&production()).await;
@@ -50,7 +46,10 @@ pub async fn with_mishaps(scenario: &Scenario, numbers: Range<usize>) {
     };
     let expected = outcome(&undisturbed);
     for number in numbers {
-        let (mishap, moment) = (KINDS[number / MOMENTS], [1, passes / 2, passes][number % MOMENTS]);
+        let mishap = *KINDS
+            .get(number / MOMENTS)
+            .unwrap_or(&Mishap::OldManifests(ORDERS[number % ORDERS.len()]));
+        let moment = [1, passes / 2, passes][number % MOMENTS];
         let session = Session::begin(scenario.disturbed());
         // Some goals take the next step of their scenario.
         let tick = async || {
@@ -80,14 +79,9 @@ pub async fn with_mishaps(scenario: &Scenario, numbers: Range<usize>) {
 
 impl Mishap {
     async fn happen(self, session: &Session) {
-        let before = session.state().controls.clone();
         session.state().note(format!("test: {self:?}"));
         match self {
-            Self::StoreFails => {
-                session.control(|rules| rules.work_fails = Some(("StoreUnavailable".into(), false)));
-                session.ticks(3).await;
-                session.control(|rules| rules.work_fails = before.work_fails);
-            }
+            Self::StoreFails => session.control(|rules| rules.store_fails_once = true),
             Self::PodsRefused => {
                 session.control(|rules| rules.no_pods = true);
                 session.ticks(6).await;

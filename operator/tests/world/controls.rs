@@ -32,12 +32,21 @@ pub struct Controls {
     pub no_writes: bool,
     /// Pods of backups fail with this reason. The flag says whether the failure is permanent.
     pub work_fails: Option<(String, bool)>,
+    /// The store fails for the next pod that uses it.
+    pub store_fails_once: bool,
     /// Pods with a priority class are refused, because there is none.
     pub no_priority_classes: bool,
     /// All new pods are refused, as by a full quota.
     pub no_pods: bool,
     /// The operator's Role is enforced. A rejected request is a violation.
     pub only_what_is_granted: bool,
+}
+
+impl Controls {
+    pub fn next_failure(&mut self) -> Option<(String, bool)> {
+        let once = std::mem::take(&mut self.store_fails_once).then(|| ("StoreUnavailable".into(), false));
+        self.work_fails.clone().or(once)
+    }
 }
 
 /// How connections between the operator and the members fail.

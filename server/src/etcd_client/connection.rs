@@ -38,6 +38,8 @@ impl Connector {
         });
         // The connector chooses the endpoint, but a request still needs a host name.
         let mut endpoint = Endpoint::from_static("http://etcd")
+            // A proxy drops any number of watches while they receive. That must not end the calls of all other clients.
+            .http2_max_local_error_reset_streams(None)
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(2 * WINDOW_BYTES);
         if let Some(pings) = &connector.pings {

@@ -1,6 +1,9 @@
 //! Keeps members running, and adds new ones in this order: EtcdMember, volume, learner, pod, voter.
 
+use taffrail_crds::LeavingReason;
+
 use super::quorum::VoterHealth;
+use super::repair::start_removal;
 use super::roll::{is_outdated, restart_pod};
 use super::scale::must_be_replaced;
 use super::{Phase, Plan, Step};
@@ -123,7 +126,7 @@ pub fn add_member(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     staying()
         .find_map(|member| record_member_id(observed, member_list, member))
         .or_else(|| staying().find_map(|member| promote(observed, desired, member_list, member)))
-        .or_else(|| staying().find_map(|member| add_learner(observed, member_list, member)))
+        .or_else(|| staying().find_map(|member| add_learner(observed, desired, member_list, member)))
 }
 
 /// Stores etcd's ID of a listed member, whoever added it to the list.
@@ -195,8 +198,7 @@ fn await_learner(observed: &Observed, desired: &DesiredState, member: &ObservedM
     let evidence = Evidence::of(observed, member);
     let timeout = i64::from(observed.cluster.spec.repair.replace_after_seconds);
     let away = evidence.has_failed_for(timeout, true);
-    let unwanted =
-        observed.members.len() > desired.replicas && !observed.members.iter().any(|one| must_be_replaced(desired, one));
+    let unwanted = has_too_many(observed, desired);
     if evidence.keeps_crashing() || away || unwanted || !member.has_its_data() || member.wants_replacement() {
         return None;
     }
@@ -207,9 +209,26 @@ fn await_learner(observed: &Observed, desired: &DesiredState, member: &ObservedM
     ))
 }
 
-fn add_learner(observed: &Observed, member_list: &MemberList, member: &ObservedMember) -> Option<Plan> {
+fn has_too_many(observed: &Observed, desired: &DesiredState) -> bool {
+    observed.members.len() > desired.replicas && !observed.members.iter().any(|one| must_be_replaced(desired, one))
+}
+
+fn add_learner(
+    observed: &Observed,
+    desired: &DesiredState,
+    member_list: &MemberList,
+    member: &ObservedMember,
+) -> Option<Plan> {
     if member_list.find(&member.record.spec.peer_url).is_some() || member.was_listed() {
         return None;
+    }
+    if has_too_many(observed, desired) {
+        return Some(start_removal(
+            Phase::Scaling,
+            member,
+            LeavingReason::ScaleIn,
+            "it is no longer needed",
+        ));
     }
     if let Some(learner) = member_list.members.iter().find(|one| one.is_learner) {
         return Some(Plan::wait(

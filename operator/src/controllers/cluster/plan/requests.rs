@@ -19,7 +19,13 @@ impl Observed {
     /// Returns the EtcdBackup that a person wants to roll back to.
     pub fn roll_back_to(&self) -> Option<&str> {
         let to = self.cluster.annotations().get(ROLL_BACK_TO)?;
-        let state = self.cluster.status.as_ref()?.cluster_id.as_deref();
+        // In a cluster that has never run, the request was meant for an earlier one.
+        let status = self
+            .cluster
+            .status
+            .as_ref()
+            .filter(|status| status.cluster_id.is_some() || status.roll_back.is_some())?;
+        let state = status.cluster_id.as_deref();
         self.is_confirmed(&self.roll_back_request()?, state).then_some(to)
     }
 
