@@ -33,7 +33,8 @@ struct Args {
 enum Command {
     /// Repeats a run
     Replay(Replay),
-    /// Plants known bugs into the members, and shows how soon each is found
+    /// Plants known bugs into the members, and shows how soon each is found. Needs the build of `cargo sim-bugs`
+    #[command(hide = true)]
     Bugs(bugs::Search),
     /// Runs a scenario given as JSON, and prints its outcome as JSON
     #[command(hide = true)]
@@ -89,7 +90,12 @@ fn main() -> Result<ExitCode> {
             machine::use_processor(processor);
             one(serde_json::from_str(&scenario)?)
         }
-        Some(Command::Replay(replay)) => self::replay(replay),
+        Some(Command::Replay(replay)) => {
+            if let Some(bug) = &replay.bug {
+                bugs::known(std::slice::from_ref(bug))?;
+            }
+            self::replay(replay)
+        }
         Some(Command::Bugs(search)) => search.run(),
         None => run(&args.run),
     }

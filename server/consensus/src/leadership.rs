@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use openraft::ChangeMembers;
 use openraft::async_runtime::{Instant as _, WatchReceiver};
 use openraft::errors::Fatal;
-use taffrail_store::planted::{Bug, planted};
 use tokio::sync::watch;
 
 use crate::error::{ChangeError, MoveLeaderError};
@@ -97,9 +96,6 @@ impl RaftMonitor {
         if !seen.state.is_leader() {
             self.leading_since = None;
             return false;
-        }
-        if planted(Bug::ReadWithoutQuorum) {
-            return true;
         }
         let since = self.leading_since.get_or_insert_with(Instant::now).elapsed();
         let alone = seen

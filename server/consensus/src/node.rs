@@ -14,7 +14,6 @@ use openraft::raft::ClientWriteResult;
 use taffrail_proto::taffrailpb::CallRequest;
 use taffrail_proto::taffrailpb::call_reply::Result as CallResult;
 use taffrail_store::ApplyResult;
-use taffrail_store::planted::{Bug, planted};
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::Code;
 
@@ -116,7 +115,6 @@ impl Node {
         match self.inner.forwarder.forward(leader?, term, id, request).await {
             Ok(answer) => Some(Ok(answer)),
             Err(ForwardError::NotAppended) => None,
-            Err(ForwardError::Unknown) if planted(Bug::WriteRepeated) => None,
             Err(ForwardError::Unknown) => Some(Err(ConsensusError::LeaderChanged)),
         }
     }

@@ -13,7 +13,6 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::ReadPolicy;
 use taffrail_proto::taffrailpb::ReadIndexRequest;
 use taffrail_store::Position;
-use taffrail_store::planted::{Bug, planted};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::error::ConsensusError;
@@ -92,9 +91,6 @@ impl ReadIndexRounds {
     }
 
     async fn own_index(&self) -> Result<u64, ConsensusError> {
-        if planted(Bug::ReadWithoutQuorum) {
-            return Ok(self.shared.progress().committed_index);
-        }
         let round = self.registry.quorum.start_round();
         let linearizer = self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
         let linearizer = linearizer.map_err(|error| match error {
@@ -105,9 +101,6 @@ impl ReadIndexRounds {
         // The index is at least that of the first entry in the leader's own term, so this is the term in which this
         // member leads.
         let Position { term, index } = position(linearizer.read_log_id().log_id());
-        if planted(Bug::OldAnswerConfirmsLeader) {
-            return Ok(index);
-        }
         let stored = self.raft.server_metrics().borrow_watched().membership_config.clone();
         let voters = stored.membership().get_joint_config();
         let confirmed = self.registry.quorum.confirms(round, term, self.member_id, voters);

@@ -6,7 +6,6 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use taffrail_store::planted::{Bug, planted};
 
 use crate::Node;
 use crate::node::NodeInner;
@@ -46,7 +45,7 @@ impl Node {
     async fn yield_leadership_if_stalled(&self, applying: Duration) {
         let (timeout, writing) = (self.inner.registry.timing.election, self.stalled_for());
         let is_stalled = writing >= timeout || applying >= SLOW_APPLY_ELECTIONS_MAX * timeout;
-        if !is_stalled || planted(Bug::StalledLeaderStays) {
+        if !is_stalled {
             return;
         }
         tracing::warn!(

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
-use taffrail_store::planted::{Bug, planted};
 
 use crate::apply::{ApplyBatch, ApplyJob, ApplyQueue, BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, gone};
 use crate::log::{Log, entry_bytes};
@@ -83,7 +82,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     /// continues from the position of that state, so it would miss the entries in between and need the whole state
     /// again.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<DurableSnapshotBuilder> {
-        let needs_log = self.registry.needs_log() && !planted(Bug::LogPurgedDuringSnapshot);
+        let needs_log = self.registry.needs_log();
         if !force && needs_log && !self.log.is_large() {
             tracing::info!("skip compaction since there is an inflight snapshot");
             return None;

@@ -62,7 +62,7 @@ pub use metrics::{ErrorCounts, MemberMetrics};
 pub use range::KeyRange;
 pub use status::Status;
 pub use taffrail_consensus::{ConsensusError, Leadership, MemberId, MoveLeaderError, RaftProgress, histogram, metrics};
-pub use taffrail_store::{ApplyError, AuthError, Caller, RangeError, Sizes, View, planted};
+pub use taffrail_store::{ApplyError, AuthError, Caller, RangeError, Sizes, View};
 pub use version::check_not_older;
 pub use write::TxnError;
 

@@ -24,7 +24,6 @@ mod memtables;
 mod merger;
 mod mvcc;
 mod pinned;
-pub mod planted;
 mod room;
 mod schema;
 mod snapshots;

@@ -16,8 +16,6 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::planted::{Bug, planted};
-
 const INSTALLED: &str = "installed-";
 const INCOMING: &str = "incoming-";
 const PARTIAL: &str = ".partial";
@@ -46,10 +44,6 @@ impl StateDir {
     /// Returns the folder of the current state in `root`.
     pub(crate) fn newest(root: &Path) -> io::Result<Self> {
         let places = places(root)?;
-        let partial = places.iter().find(|kind| matches!(kind, StateDirKind::Incoming(_)));
-        if let Some(partial) = partial.filter(|_| planted(Bug::IncompleteSnapshotUsed)) {
-            return Ok(Self::new(root, *partial));
-        }
         let place = places.into_iter().max().unwrap_or(StateDirKind::First);
         Ok(Self::new(root, place.max(StateDirKind::First)))
     }

@@ -12,7 +12,6 @@ use crate::completeness;
 use crate::engine::Engine;
 use crate::mvcc::{Generation, PagedStates, Revision};
 use crate::pinned::Pinned;
-use crate::planted::{Bug, planted};
 use crate::schema::{cleaned, format, history, revision};
 use crate::state::State;
 use crate::state_dir::StateDir;
@@ -354,7 +353,6 @@ fn drop_below(engine: &Engine, floor: i64) -> Result<(), StoreFailure> {
 }
 
 fn drop_log_below(engine: &Engine, floor: i64) -> Result<(), StoreFailure> {
-    let floor = floor + i64::from(planted(Bug::CompactionDropsDelete));
     let dropped = engine.log.tree.drop_range(..revision::first_of(floor));
     Ok(dropped.map_err(fjall::Error::from)?)
 }

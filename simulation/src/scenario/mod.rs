@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use taffrail_e2e::checker;
 use taffrail_e2e::history::History;
 use taffrail_e2e::random::Random;
-use taffrail_store::planted::{self, Bug};
 
 use crate::machine::{self, MachineSettings, Summary};
 use driver::Driver;
@@ -58,11 +57,7 @@ const NETWORK: u64 = 4;
 impl Scenario {
     /// Runs the scenario in this process, which must end afterwards.
     pub fn run(self) -> Result<Outcome> {
-        if let Some(name) = &self.bug {
-            let bug = Bug::ALL.iter().find(|bug| format!("{bug:?}") == *name);
-            let bug = bug.with_context(|| format!("there is no bug with the name {name}"))?;
-            ensure!(planted::plant(*bug), "this needs a build with the feature planted-bugs");
-        }
+        ensure!(self.bug.is_none(), "this build has no bugs to plant: use cargo sim-bugs");
         let random = Random::new(self.seed);
         let settings = Settings::new(&mut random.split(SETTINGS));
         let root = machine::folder_in_memory();

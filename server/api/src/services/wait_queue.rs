@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use taffrail_member::planted::{Bug, planted};
 use taffrail_proto::etcdserverpb as pb;
 use taffrail_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use taffrail_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -154,7 +153,7 @@ impl QueuePosition {
         let mut kvs = answer.responses.into_iter().map(|response| first_of(response.response));
         let (own, previous) = (kvs.next().flatten(), kvs.next().flatten());
         let is_ours = own.is_some_and(|own| own.create_revision == self.create_revision);
-        if !is_ours && !planted(Bug::LockAfterLeaseEnded) {
+        if !is_ours {
             return Err(self.expired.into());
         }
         Ok(QueueView {

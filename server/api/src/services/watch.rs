@@ -7,7 +7,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use prost::Message;
-use taffrail_member::planted::{Bug, planted};
 use taffrail_member::watch::{INVALID_WATCH_ID, WatchError, WatchItem, WatchSpec, WatchStream, WatcherGuard};
 use taffrail_member::{Credentials, InvalidToken, KeyRange, LogRateLimit};
 use taffrail_proto::etcdserverpb::watch_create_request::FilterType;
@@ -98,8 +97,8 @@ impl Api {
             return stream.refuse(COMPACTED.text);
         }
         match self.permit_watch(&owner.credentials, &create).await {
-            Err(refusal) if !planted(Bug::WatchUnchecked) => stream.refuse(refusal_reason(refusal)),
-            _ => open(stream, self.0.watchers.acquire(&owner.client, &create.key), create),
+            Err(refusal) => stream.refuse(refusal_reason(refusal)),
+            Ok(()) => open(stream, self.0.watchers.acquire(&owner.client, &create.key), create),
         }
     }
 

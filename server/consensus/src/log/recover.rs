@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use taffrail_store::Position;
-use taffrail_store::planted::{Bug, planted};
 
 use super::OpenLogError;
 use super::disk::LogDisk;
@@ -136,7 +135,7 @@ impl Recovered {
             file.sync().map_err(io)?;
         }
         let holds_nothing = scan.batch + 1 == header.batch;
-        if is_last && holds_nothing && !planted(Bug::VoteVanishes) {
+        if is_last && holds_nothing {
             return self.drop_empty(disk, sequence);
         }
         self.segments.push(segment);
@@ -252,7 +251,7 @@ impl Recovered {
     /// and refuse to start.
     fn drop_impossible_hint(&mut self) {
         let last = self.memory.last;
-        if self.memory.committed.index > last.index && !planted(Bug::CommitIndexBeyondLog) {
+        if self.memory.committed.index > last.index {
             self.memory.committed = last;
         }
     }

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use taffrail_store::Position;
-use taffrail_store::planted::{Bug, planted};
 
 use super::batch::{Encoder, LogCommand, LogWrite, Marks};
 use super::format::{self, RecordKind, SEGMENT_HEADER_BYTES, SegmentHeader};
@@ -128,7 +127,7 @@ impl LogWriter {
     /// durable before this batch.
     fn new_hint(&self) -> Option<Position> {
         let known = self.memory().committed;
-        let committed = if known.index > self.last.index && !planted(Bug::CommitIndexBeyondLog) {
+        let committed = if known.index > self.last.index {
             self.last
         } else {
             known
@@ -208,9 +207,7 @@ impl LogWriter {
         let start = Instant::now();
         file.write_at(&self.buffer, current.end)?;
         let written = Instant::now();
-        if !planted(Bug::AcknowledgedBeforeFsync) {
-            file.sync()?;
-        }
+        file.sync()?;
         self.options
             .metrics
             .log_written(written - start, self.buffer.len() as u64);

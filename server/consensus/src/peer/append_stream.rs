@@ -14,7 +14,6 @@ use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use prost::Message;
 use taffrail_proto::taffrailpb as pb;
-use taffrail_store::planted::{Bug, planted};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use tonic::{Status, Streaming};
@@ -177,24 +176,10 @@ impl InFlight {
     pub fn answered(&self) -> Answered {
         let mut answers = self.answers();
         let mut answered = Answered::default();
-        if planted(Bug::OldAnswerConfirmsLeader) {
-            // The first one, whatever it is, and then all merged ones.
-            if let Some(PendingReply::Real { round, .. }) = answers.pop_front() {
-                answered.round = round;
-            }
-            while let Some(PendingReply::Merged(matched)) = answers.front() {
-                answered.merged.push(*matched);
-                answers.pop_front();
-            }
-            return answered;
-        }
         while let Some(answer) = answers.pop_front() {
             match answer {
                 PendingReply::Merged(matched) => answered.merged.push(matched),
-                PendingReply::Real { round, _room, .. } => {
-                    if planted(Bug::StreamRunsOutOfRoom) && !answered.merged.is_empty() {
-                        std::mem::forget(_room);
-                    }
+                PendingReply::Real { round, .. } => {
                     answered.round = round;
                     break;
                 }
@@ -205,9 +190,6 @@ impl InFlight {
 
     /// Returns whether the oldest message that was sent has waited this long for its reply.
     pub fn is_overdue(&self, timeout: Duration) -> bool {
-        if planted(Bug::HungFollowerKeepsLog) {
-            return false;
-        }
         let answers = self.answers();
         let mut sent = answers.iter().filter_map(|answer| match answer {
             PendingReply::Real { sent, .. } => Some(*sent),
@@ -315,7 +297,7 @@ impl AppendReplies {
                 biased;
                 reply = self.messages.message() => return reply.transpose(),
                 () = &mut self.sending, if !self.all_sent => self.all_sent = true,
-                () = self.too_far_behind.notified(), if !planted(Bug::HungFollowerKeepsLog) => {
+                () = self.too_far_behind.notified() => {
                     return Some(Err(Status::aborted("the follower is too far behind for the log")));
                 }
                 () = tokio::time::sleep(timeout / 8) => if self.in_flight.is_overdue(timeout) {

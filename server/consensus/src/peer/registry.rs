@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use taffrail_store::planted::{Bug, planted};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -310,7 +309,7 @@ impl PeerRegistry {
         if to != self.identity.member_id {
             return Some(Refusal::Target);
         }
-        if self.was_removed(who.member_id) && !planted(Bug::RemovedMemberStays) {
+        if self.was_removed(who.member_id) {
             return Some(Refusal::Removed);
         }
         if only_members && !self.table().peers.contains_key(&who.member_id) {

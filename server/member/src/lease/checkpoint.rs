@@ -4,7 +4,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use taffrail_proto::etcdserverpb::{LeaseCheckpoint, LeaseCheckpointRequest};
-use taffrail_store::planted::{Bug, planted};
 use tokio::time::Instant;
 
 use crate::{LeaseError, Member};
@@ -76,7 +75,7 @@ impl Member {
 
     /// Clears the checkpoint after a renewal. Otherwise the next leader would continue from the outdated value.
     pub(super) async fn clear_checkpoint(&self, id: i64, remaining_ttl_s: i64) -> Result<(), LeaseError> {
-        if remaining_ttl_s == 0 || planted(Bug::RenewalLostWithLeader) {
+        if remaining_ttl_s == 0 {
             return Ok(());
         }
         self.checkpoint(vec![(id, 0)]).await

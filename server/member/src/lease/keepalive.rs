@@ -1,7 +1,6 @@
 //! Keepalive and time to live. The leader answers from its lease clock; other members forward the request to it.
 
 use taffrail_consensus::ConsensusError;
-use taffrail_store::planted::{Bug, planted};
 use taffrail_store::{AuthError, Caller};
 use tokio::time::timeout;
 
@@ -39,9 +38,7 @@ impl Member {
 
     /// Confirms leadership before renewing, so that no other leader can revoke the lease in the meantime.
     pub(crate) async fn keep_alive_here(&self, id: i64) -> Result<i64, LeaseError> {
-        if !planted(Bug::DeposedLeaderRenewsLeases) {
-            self.confirm_leadership().await.map_err(|_| LeaseError::NotPrimary)?;
-        }
+        self.confirm_leadership().await.map_err(|_| LeaseError::NotPrimary)?;
         loop {
             let changed = self.0.listener.leases.changed();
             tokio::pin!(changed);

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use taffrail_proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse};
-use taffrail_store::planted::{Bug, planted};
 use taffrail_store::{ApplyError, Caller, Response};
 
 use crate::maintenance::quota::LEASE_COST_BYTES;
@@ -139,13 +138,11 @@ async fn run_as_leader(member: &Member, term: u64) {
 async fn track_existing(member: &Member) -> Result<(), ReadError> {
     let view = member.view();
     let leases = off_worker(move || view.leases()).await?;
-    if !planted(Bug::LeasesForgottenByLeader) {
-        member
-            .0
-            .listener
-            .leases
-            .extend(&leases, member.config().election_timeout);
-    }
+    member
+        .0
+        .listener
+        .leases
+        .extend(&leases, member.config().election_timeout);
     Ok(())
 }
 
@@ -158,11 +155,7 @@ async fn revoke_due(member: &Member, term: u64) {
     if due.is_empty() {
         return;
     }
-    let confirmed_term = if planted(Bug::DeposedLeaderRevokesLeases) {
-        Some(term)
-    } else {
-        member.confirm_leadership().await.ok()
-    };
+    let confirmed_term = member.confirm_leadership().await.ok();
     if confirmed_term != Some(term) {
         return due.into_iter().for_each(|id| clock.retry(id, REVOKE_RETRY));
     }
@@ -174,11 +167,7 @@ async fn revoke_due(member: &Member, term: u64) {
 async fn expire(member: &Member, id: i64) {
     let revoke = LeaseRevokeRequest { id };
     let clock = &member.0.listener.leases;
-    let revoked = if planted(Bug::DeposedLeaderRevokesLeases) {
-        member.propose(&member.internal_caller(), revoke).await
-    } else {
-        member.propose_as_leader(&revoke).await
-    };
+    let revoked = member.propose_as_leader(&revoke).await;
     match revoked {
         Ok(Response::LeaseRevoke { .. }) => {
             member.metrics().leases_expired.inc();

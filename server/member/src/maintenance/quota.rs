@@ -6,7 +6,6 @@ use taffrail_proto::etcdserverpb::alarm_request::AlarmAction;
 use taffrail_proto::etcdserverpb::request_op::Request;
 use taffrail_proto::etcdserverpb::{AlarmRequest, AlarmType, PutRequest, RequestOp, TxnRequest};
 use taffrail_store::DiskRoom;
-use taffrail_store::planted::{Bug, planted};
 
 use crate::{Member, WriteError};
 
@@ -119,7 +118,7 @@ impl Member {
     /// Each member disarms its own alarm. The leader also disarms alarms of removed members.
     fn disarmable_alarms(&self) -> Vec<u64> {
         let alarmed = self.space_alarms();
-        if alarmed.is_empty() || planted(Bug::SpaceAlarmStays) {
+        if alarmed.is_empty() {
             return Vec::new();
         }
         let (own, leads, members) = (self.id(), self.is_leader(), self.0.node.members());

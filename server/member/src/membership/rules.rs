@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use taffrail_consensus::MemberChange;
-use taffrail_store::planted::{Bug, planted};
 
 use crate::{MemberError, MemberInfo, MembershipRules};
 
@@ -55,8 +54,7 @@ impl MembershipState {
         ensure(self.find(id)?.is_learner, MemberError::NotLearner)?;
         let matched = self.matched.get(&id).copied().unwrap_or(0);
         ensure(
-            matched.saturating_mul(100) >= self.last_index.saturating_mul(READY_PERCENT)
-                || planted(Bug::LearnerPromotedEarly),
+            matched.saturating_mul(100) >= self.last_index.saturating_mul(READY_PERCENT),
             MemberError::LearnerNotReady,
         )?;
         // The learner counts as started, because it has caught up.

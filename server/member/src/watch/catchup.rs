@@ -9,7 +9,6 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use taffrail_proto::mvccpb::Event;
-use taffrail_store::planted::{Bug, planted};
 use taffrail_store::{EventsError, StoreFailure, View};
 
 use super::hub::Hub;
@@ -232,7 +231,7 @@ impl<'a> CatchUpPass<'a> {
             last = kv.mod_revision;
             self.index.for_each(&kv.key, |watcher| {
                 let laggard = &mut self.laggards[self.positions[&watcher.serial]];
-                let is_new = laggard.next <= kv.mod_revision || planted(Bug::EventsRepeated);
+                let is_new = laggard.next <= kv.mod_revision;
                 if is_new && watcher.wants(event) {
                     laggard.share.push(Arc::clone(event));
                     shared += 1;

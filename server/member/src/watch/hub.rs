@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use taffrail_proto::mvccpb::Event;
 use taffrail_store::Applied;
-use taffrail_store::planted::{Bug, planted};
 use tokio::sync::{Semaphore, watch};
 
 use super::Watcher;
@@ -99,10 +98,6 @@ impl Hub {
             return;
         }
         let next = live.revision + 1;
-        if planted(Bug::SnapshotSkipsEvents) {
-            live.revision = revision;
-            return;
-        }
         for watcher in live.index.all() {
             if !watcher.stream.on_skipped(&watcher, next, revision) {
                 live.index.remove(&watcher);

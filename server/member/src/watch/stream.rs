@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use taffrail_proto::mvccpb::Event;
-use taffrail_store::planted::{Bug, planted};
 use taffrail_store::{Store, StoreFailure};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -95,7 +94,6 @@ impl WatchQueue {
         };
         match held.position {
             WatcherPosition::LiveWatchers { from } if revision < from => return true,
-            WatcherPosition::LiveWatchers { .. } if full && planted(Bug::FullQueueDropsEvents) => return true,
             WatcherPosition::LiveWatchers { .. } if full => {
                 state.fall_behind(watcher.watch_id, revision);
                 self.wake.notify_one();
@@ -336,12 +334,7 @@ impl WatchStream {
             0 => WatcherPosition::LiveWatchers {
                 from: live.revision + 1,
             },
-            start if start > live.revision && !planted(Bug::FutureWatchStartsEarly) => {
-                WatcherPosition::LiveWatchers { from: start }
-            }
-            start if start > live.revision => WatcherPosition::LiveWatchers {
-                from: live.revision + 1,
-            },
+            start if start > live.revision => WatcherPosition::LiveWatchers { from: start },
             start => WatcherPosition::Behind { next: start },
         };
         let stream = Arc::clone(&self.queue);
@@ -399,7 +392,7 @@ impl WatchStream {
         let revision = live.revision;
         let synced = |held: &WatcherEntry| matches!(held.position, WatcherPosition::LiveWatchers { from } if from <= revision + 1);
         let all_synced = state.behind.is_empty() && !state.watchers.is_empty() && state.watchers.values().all(synced);
-        if all_synced || planted(Bug::ProgressAheadOfEvents) {
+        if all_synced {
             self.queue.enqueue(
                 &mut state,
                 WatchItem::Progress {

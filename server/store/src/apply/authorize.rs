@@ -6,13 +6,12 @@ use taffrail_proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use super::lease;
 use crate::auth::{Auth, AuthError, Caller, PermissionCheck, PermitError, Permitted};
 use crate::mvcc::Writer;
-use crate::planted::{Bug, planted};
 use crate::{ApplyError, StoreFailure};
 
 /// Runs after the alarm check, so that every caller learns that the cluster is corrupt or full.
 pub(super) fn check(writer: &Writer, request: &InternalRaftRequest) -> Result<Result<(), ApplyError>, StoreFailure> {
     let auth = &writer.state().facts.auth;
-    if !auth.enabled() || planted(Bug::RevokedPermissionWorks) {
+    if !auth.enabled() {
         return Ok(Ok(()));
     }
     match permit(writer, auth, &caller(request), request) {

@@ -7,7 +7,6 @@ use taffrail_proto::mvccpb::Event;
 
 use super::{EntryOutcome, header};
 use crate::mvcc::{Change, KeyRange, Writer};
-use crate::planted::{Bug, planted};
 use crate::schema::KEY_BYTES_MAX;
 use crate::schema::record::Record;
 use crate::{ApplyError, Compacted, FutureRevision, KeyNotFound, LeaseNotFound, Response, StoreFailure};
@@ -106,11 +105,7 @@ pub(super) fn delete_range_in(
     request: &DeleteRangeRequest,
 ) -> Result<DeleteRangeResponse, StoreFailure> {
     let range = KeyRange::new(&request.key, &request.range_end);
-    let mut found = writer.current().scan(&range).collect::<Result<Vec<_>, _>>()?;
-    if planted(Bug::NondeterministicApply) {
-        let in_random_order: std::collections::HashMap<_, _> = found.into_iter().collect();
-        found = in_random_order.into_iter().collect();
-    }
+    let found = writer.current().scan(&range).collect::<Result<Vec<_>, _>>()?;
     let mut prev_kvs = Vec::new();
     let deleted = found.len() as i64;
     for (key, previous) in found {

@@ -10,7 +10,6 @@ use taffrail_proto::mvccpb::Event;
 use super::txn_reads::{self, UnreadRange, UnreadTxn};
 use super::{EntryOutcome, compare, header, kv};
 use crate::mvcc::{self, Change, Current, Writer};
-use crate::planted::{Bug, planted};
 use crate::{ApplyError, RangeError, Response, StoreFailure, View};
 
 /// A transaction with its branches chosen.
@@ -66,7 +65,7 @@ pub(super) fn txn(writer: &mut Writer, request: &TxnRequest, events: &mut Vec<Ev
         return Ok(Err(refused));
     }
     let mut unread = (!txn_reads::are_short(writer.current(), &path.ranges())?).then(Vec::new);
-    if unread.is_some() && !planted(Bug::TransactionReadsOldBatch) {
+    if unread.is_some() {
         // Other threads see only committed versions, so the entries before this transaction must be committed.
         writer.commit()?;
     }

@@ -12,7 +12,6 @@ use taffrail_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, Tx
 use super::keys::PermittedKeys;
 use super::{Auth, AuthError, PermitError, ROOT};
 use crate::StoreFailure;
-use crate::planted::{Bug, planted};
 
 /// What an authenticated caller may do.
 #[derive(Clone, Copy)]
@@ -153,10 +152,10 @@ where
 
     pub(crate) fn put(&self, request: &PutRequest) -> Permitted {
         self.access.write(&request.key, b"")?;
-        if request.lease != 0 && !planted(Bug::LeaseKeysUnchecked) {
+        if request.lease != 0 {
             self.lease(request.lease, true)?;
         }
-        if request.prev_kv && !planted(Bug::PreviousValueUnchecked) {
+        if request.prev_kv {
             self.access.read(&request.key, b"")?;
         }
         Ok(())
@@ -183,7 +182,6 @@ where
             Some(Request::RequestRange(range)) => Ok(self.access.read(&range.key, &range.range_end)?),
             Some(Request::RequestPut(put)) => self.put(put),
             Some(Request::RequestDeleteRange(delete)) => self.delete_range(delete),
-            Some(Request::RequestTxn(_)) if planted(Bug::NestedTransactionUnchecked) => Ok(()),
             Some(Request::RequestTxn(nested)) => self.txn(nested),
             None => Ok(()),
         }

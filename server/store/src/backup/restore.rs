@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::open::{Backup, OpenBackupError};
-use crate::planted::{Bug, planted};
 use crate::{LoadMeta, OpenError, Options, Position, StoreFailure};
 
 /// The revision of an empty store.
@@ -87,7 +86,7 @@ pub fn restore(
         Backup::open_checked(path)?
     };
     let (mut revision, mut compacted) = (newest_revision(&backup)?, backup.compacted()?);
-    if mark_compacted && !planted(Bug::RestoreRewindsRevision) {
+    if mark_compacted {
         revision = bumped(revision, bump_revision)?;
         compacted = revision;
     }

@@ -11,7 +11,6 @@ use super::overlay::Rows;
 use super::{Revision, StoredRevision};
 use crate::StoreFailure;
 use crate::pinned::Pinned;
-use crate::planted::{Bug, planted};
 use crate::schema::log::{ChangeKind, LogRow};
 use crate::schema::record::Record;
 use crate::schema::revision;
@@ -71,7 +70,7 @@ impl KeptVersions {
     }
 
     fn keeps_tombstone(&self, at: Revision) -> bool {
-        (at.main >= self.floor || planted(Bug::HashIncludesCompacted)) && at.main <= self.up_to
+        at.main >= self.floor && at.main <= self.up_to
     }
 
     /// Reads each row once. Ends at the first error of `visit`.
@@ -88,12 +87,7 @@ impl KeptVersions {
                 visit(&Found::version(key, &record, None))?;
             }
         }
-        let log_from = if planted(Bug::HashIncludesCompacted) {
-            0
-        } else {
-            self.floor
-        };
-        for row in Rows::new(snapshot.range(&engine.log, revision::first_of(log_from)..)) {
+        for row in Rows::new(snapshot.range(&engine.log, revision::first_of(self.floor)..)) {
             let (key, value) = row?;
             let (at, row) = (revision::parse(&key)?, LogRow::parse(value)?);
             if row.kind == ChangeKind::Delete && self.keeps_tombstone(at) {

@@ -16,7 +16,6 @@ use bytes::Bytes;
 
 use crate::StoreFailure;
 use crate::mvcc::Row;
-use crate::planted::{Bug, planted};
 use buffer::RowBuffer;
 use run::Run;
 
@@ -72,9 +71,6 @@ impl<'a> Sorter<'a> {
         }
         self.write_run()?;
         drop(self.buffer);
-        if planted(Bug::SortedRunLeftOut) {
-            self.runs.pop();
-        }
         let mut next = BinaryHeap::new();
         for (number, run) in self.runs.iter_mut().enumerate() {
             next.extend(run.next()?.map(|(key, value)| Reverse((key, number, value))));

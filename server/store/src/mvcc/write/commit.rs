@@ -12,7 +12,6 @@ use crate::mvcc::Revision;
 use crate::mvcc::generation::{self, Generation};
 use crate::mvcc::overlay::Overlay;
 use crate::mvcc::unwritten::{Changes, add_history};
-use crate::planted::{Bug, planted};
 use crate::schema::{chunk, revision, state};
 use crate::state::State;
 
@@ -69,9 +68,6 @@ impl Writer {
         } = pending;
         let engine = &self.committed.engine;
         engine.seal_full_memtables()?;
-        if planted(Bug::PositionAheadOfData) {
-            engine.system.insert(&state::KEY[..], state.row.value())?;
-        }
         let rows = current.len() + system.len() + log.len() + chunks.len() + 1;
         let batch = OwnedWriteBatch::with_capacity(engine.database.clone(), rows);
         let mut batch = batch.durability(Some(PersistMode::Buffer));
@@ -98,11 +94,7 @@ impl Writer {
                 None => batch.remove(&engine.system, chunk::key(&first)),
             }
         }
-        let mut row = state.row;
-        if planted(Bug::PositionBehindData) {
-            row.position = self.committed.state.row.position;
-        }
-        batch.insert(&engine.system, &state::KEY[..], row.value());
+        batch.insert(&engine.system, &state::KEY[..], state.row.value());
         batch.commit()?;
         Ok((state, generation))
     }
