@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Result, anyhow};
 use taffrail_api::{Api, Metrics, Tracer};
-use taffrail_consensus::{ClusterDescription, Dialer, Node, NodeConfig, PeerIdentity, ReplicatedState, discover};
-use taffrail_member::{ApplyListener, Member, check_not_older};
-use taffrail_store::{Options, Store};
+use taffrail_consensus::{ClusterDescription, Dialer, Node, NodeConfig, PeerIdentity, discover};
+use taffrail_member::Member;
+use taffrail_store::Options;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -169,21 +169,9 @@ async fn start_member(
     dialer: Arc<dyn Dialer>,
     files: OpenFiles,
 ) -> Result<(Node, Member)> {
-    let path = dir.store();
     let options = Options {
         open_tables_max: files.tables_max(),
         ..config.memory.store_options()
-    };
-    let opened = tokio::task::spawn_blocking(move || Store::open(&path, &options)).await?;
-    let (store, applier) = opened.context("cannot open the store")?;
-    let cluster_version = store.view().cluster_version();
-    check_not_older(&config.member.version, cluster_version.as_deref()).map_err(anyhow::Error::msg)?;
-    let listener = ApplyListener::new(&store);
-    let machine = ReplicatedState {
-        store: store.clone(),
-        applier,
-        listener: Arc::clone(&listener) as _,
-        entry_id: taffrail_member::id_of,
     };
     let Identity {
         cluster_id,
@@ -203,10 +191,7 @@ async fn start_member(
         log_dir: dir.wal().to_owned(),
         settings: config.node.clone(),
     };
-    let node = Node::start_with(node_config, machine, dialer).await;
-    let node = node.context("cannot start from the raft log")?;
-    let member = Member::start(config.member.clone(), store, node.clone(), listener);
-    Ok((node, member))
+    Ok(Member::open(config.member.clone(), dir.store(), options, node_config, dialer).await?)
 }
 
 /// Waits for SIGTERM or SIGINT and returns its name.

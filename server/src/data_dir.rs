@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
+use taffrail_changes::complete_file::sync_dir;
 
 use crate::config::{InitialMember, MemberAssignment};
 
@@ -281,12 +282,6 @@ fn write_identity(root: &Path, identity: &Identity) -> Result<()> {
         sync_dir(root)
     };
     write().with_context(|| format!("cannot write {}", path.display()))
-}
-
-pub fn sync_dir(dir: &Path) -> Result<()> {
-    File::open(dir)
-        .and_then(|dir| dir.sync_all())
-        .with_context(|| format!("cannot sync {}", dir.display()))
 }
 
 #[cfg(test)]

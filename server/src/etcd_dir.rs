@@ -11,9 +11,10 @@ use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use taffrail_consensus::first_membership;
 use taffrail_store::backup::{ClusterStart, EtcdMember};
+use taffrail_changes::complete_file::sync_dir;
 
 use crate::config::{Config, InitialMember, MemberAssignment, peers};
-use crate::data_dir::{self, sync_dir};
+use crate::data_dir;
 
 const MEMBER: &str = "member";
 const CONVERTED: &str = "converted";

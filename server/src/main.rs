@@ -6,7 +6,6 @@ mod boot;
 mod bootstrap;
 mod changes;
 mod commands;
-mod complete_file;
 mod config;
 mod data_dir;
 mod etcd_client;
@@ -25,7 +24,7 @@ use std::process::ExitCode;
 use taffrail_api::SampledAllocator;
 
 use args::Settings;
-use commands::{completion, etcdutl, offline, version};
+use commands::{etcdutl, version};
 use config::Config;
 
 #[global_allocator]
@@ -49,11 +48,7 @@ fn main() -> ExitCode {
         return etcdutl::run(&words);
     }
     match words.first().map(String::as_str) {
-        Some("adopt") => adopt::run(&words),
-        Some("changes") => changes::run(&words),
-        Some("gateway" | "grpc-proxy") => proxy::run(&words),
-        Some("check" | "defragment" | "log" | "migrate" | "snapshot") => offline::run(&words),
-        Some("completion" | "manual-pages") => completion::run(&words),
+        Some(name) if commands::exists(name) => commands::run(&words),
         Some("--version" | "-version") => version::print(),
         _ => match Settings::read(words.into_iter(), std::env::vars_os()) {
             Ok(settings) => member(&settings),

@@ -1,34 +1,30 @@
 //! Calls to one member or to any of several, with deadlines, auth tokens and safe retries.
 
-use taffrail_proto::etcdserverpb::AuthenticateRequest;
+use taffrail_client::{AuthToken, AuthenticatedChannel};
 use taffrail_proto::etcdserverpb::auth_client::AuthClient;
 use taffrail_proto::etcdserverpb::cluster_client::ClusterClient;
 use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use taffrail_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use tokio::time::{Instant, timeout_at};
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use super::channels::{AuthToken, MemberConnection};
+use super::channels::MemberConnection;
 use super::{ClientCredentials, Endpoint, EtcdError, EtcdResult, EtcdSession, MemberClient, refusal};
 
-type TokenChannel = InterceptedService<Channel, AuthToken>;
-
 impl MemberConnection {
-    pub(super) fn cluster(self) -> ClusterClient<TokenChannel> {
+    pub(super) fn cluster(self) -> ClusterClient<AuthenticatedChannel> {
         ClusterClient::with_interceptor(self.channel, self.token)
     }
 
-    pub(super) fn maintenance(self) -> MaintenanceClient<TokenChannel> {
+    pub(super) fn maintenance(self) -> MaintenanceClient<AuthenticatedChannel> {
         MaintenanceClient::with_interceptor(self.channel, self.token)
     }
 
-    pub(super) fn kv(self) -> KvClient<TokenChannel> {
+    pub(super) fn kv(self) -> KvClient<AuthenticatedChannel> {
         KvClient::with_interceptor(self.channel, self.token)
     }
 
-    pub(super) fn auth(self) -> AuthClient<TokenChannel> {
+    pub(super) fn auth(self) -> AuthClient<AuthenticatedChannel> {
         AuthClient::with_interceptor(self.channel, self.token)
     }
 }
@@ -153,7 +149,7 @@ impl MemberClient {
         F: Fn(MemberConnection, Q) -> W,
         W: Future<Output = Result<Response<A>, Status>>,
     {
-        let has_token = connection.token.0.is_some();
+        let has_token = connection.token.is_set();
         let first = call(connection.clone(), request.clone()).await;
         let answer = match (first, &credentials.user) {
             (Err(status), Some(user)) if refusal::needs_token(&status, has_token) => {
@@ -171,24 +167,9 @@ impl MemberClient {
         connection: MemberConnection,
         (name, password): &(String, String),
     ) -> Result<MemberConnection, EtcdError> {
-        let request = AuthenticateRequest {
-            name: name.clone(),
-            password: password.clone(),
-        };
-        // Without the old token, which may be the cause.
-        let bare = MemberConnection {
-            token: AuthToken::default(),
-            ..connection.clone()
-        };
-        let answer = bare.auth().authenticate(request).await;
-        let token = answer.map_err(|status| self.refusal(&status))?.into_inner().token;
-        let token = token
-            .parse()
-            .map_err(|_| EtcdError::Refused("the token is not ASCII".into()))?;
-        Ok(MemberConnection {
-            token: AuthToken(Some(token)),
-            ..connection
-        })
+        let token = AuthToken::log_in(connection.channel.clone(), name, password).await;
+        let token = token.map_err(|status| self.refusal(&status))?;
+        Ok(MemberConnection { token, ..connection })
     }
 
     fn failure(&self, status: &Status) -> CallFailure {

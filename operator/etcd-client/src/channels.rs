@@ -6,10 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::service::Interceptor;
+use taffrail_client::AuthToken;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint as Dial, Identity};
-use tonic::{Request, Status};
 
 use super::{ClientCredentials, ClientTls, Endpoint, EtcdError, refusal};
 
@@ -24,19 +22,6 @@ const KEEPALIVE: Duration = Duration::from_secs(30);
 pub(super) struct MemberConnection {
     pub channel: Channel,
     pub token: AuthToken,
-}
-
-/// Adds the token to each call.
-#[derive(Clone, Debug, Default)]
-pub(super) struct AuthToken(pub Option<MetadataValue<Ascii>>);
-
-impl Interceptor for AuthToken {
-    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(token) = &self.0 {
-            request.metadata_mut().insert("token", token.clone());
-        }
-        Ok(request)
-    }
 }
 
 /// Opens a connection to an endpoint.

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use taffrail_proto::agreements::{ADOPTION_IDS, DISK_IS_FULL};
 
 pub use access::{AccessChange, Permission, PermissionKind};
 pub use channels::Connecting;
@@ -116,11 +117,8 @@ pub struct MemberFacts {
 }
 
 impl MemberFacts {
-    /// Error in the Status of Taffrail if a full disk caused the alarm NOSPACE. A stock etcd never reports it.
-    pub const DISK_IS_FULL: &str = "the disk is nearly full";
-
     pub fn is_disk_full(&self) -> bool {
-        self.errors.iter().any(|error| error == Self::DISK_IS_FULL)
+        self.errors.iter().any(|error| error == DISK_IS_FULL)
     }
 
     /// Returns the members with corrupt data. Status reports their alarms as `memberID:NUMBER alarm:CORRUPT`.
@@ -173,13 +171,9 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    /// As the member of a corruption alarm: `taffrail adopt` has moved the clients to another cluster, and this one must
-    /// refuse writes (server/src/adopt/cluster.rs).
-    pub const TAKEN_OVER: u64 = u64::from_be_bytes(*b"taffrail");
-
-    /// Returns whether `taffrail adopt` has raised this. Each of its attempts has other last three bytes.
+    /// Returns whether `taffrail adopt` has raised this, so that the cluster refuses writes.
     pub fn is_of_adoption(&self) -> bool {
-        self.member_id >> 24 == Self::TAKEN_OVER >> 24
+        ADOPTION_IDS.contains(&self.member_id)
     }
 
     /// Returns whether etcd found that data differ between members but could not tell which member is wrong.

@@ -32,7 +32,6 @@ pub enum Request {
     Finish(Finish),
     Check(Box<Check>),
     Prune(Box<Prune>),
-    FindChanges(Box<FindChanges>),
     StoreChanges(Box<StoreChanges>),
 }
 
@@ -178,19 +177,7 @@ pub struct Prune {
     pub stall_seconds: u64,
 }
 
-/// Writes the last stored revision to a file, so that `taffrail changes record` continues after it.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
-#[serde(rename_all = "camelCase")]
-pub struct FindChanges {
-    pub target: BackupTarget,
-    /// Folder of the changes in the target.
-    pub key: String,
-    pub file: String,
-    #[serde(default = "a_minute")]
-    pub stall_seconds: u64,
-}
-
-/// Stores the files of `taffrail changes record` until it is stopped.
+/// Records the changes of a cluster and stores them, until it is stopped.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct StoreChanges {
@@ -205,8 +192,12 @@ pub struct StoreChanges {
     pub key: String,
     /// The folder that the files are written to.
     pub folder: String,
-    /// To compare the last stored revision with the newest one.
+    /// An address of the whole cluster. Its members are also watched directly.
     pub cluster: MemberAddress,
+    /// The ID that the cluster must have, in hexadecimal.
+    pub cluster_id: String,
+    /// How long changes wait until they are written to a file: `500ms`.
+    pub interval: String,
     /// Port of the page `/status`, which is a [`taffrail_crds::RecordedChanges`].
     pub status_port: u16,
     #[serde(default = "a_minute")]
@@ -231,10 +222,6 @@ pub enum Outcome {
     Finished,
     Checked {
         verification: Verification,
-    },
-    /// The last stored revision.
-    ChangesFound {
-        revision: i64,
     },
     /// Storing changes was stopped.
     ChangesStored,

@@ -97,7 +97,6 @@ pub async fn work(
         Request::Finish(request) => finish::finish(request).await.map(|()| Outcome::Finished),
         Request::Check(request) => check::check(request, mount_paths).await,
         Request::Prune(request) => prune::prune(request, mount_paths, progress).await,
-        Request::FindChanges(request) => changes::find(request, mount_paths, progress).await,
         Request::StoreChanges(request) => changes::store(request, mount_paths, progress, stop).await,
     }
 }
@@ -109,7 +108,6 @@ fn name_of(request: &Request) -> &'static str {
         Request::Finish(_) => "finish",
         Request::Check(_) | Request::CheckBackup(_) => "check",
         Request::Prune(_) => "prune",
-        Request::FindChanges(_) => "find-changes",
         Request::StoreChanges(_) => "store-changes",
     }
 }

@@ -10,13 +10,14 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use taffrail_crds::Artifact;
-use taffrail_e2e::child::Helper;
 use taffrail_e2e::random::Random;
 use taffrail_e2e::requests::put;
 use taffrail_e2e::{Member, ports, program, restore, wait};
+use taffrail_etcd_client::{Etcd, MemberClient};
 use taffrail_worker::mount_paths::MountPaths;
 use taffrail_worker::request::Fetch;
 use taffrail_worker::{Outcome, WorkFailure, run};
+use tokio::sync::watch;
 
 const PREFIX: &str = "Müller & Co/etcd+backup 100%";
 const CHANGES: &str = "shop/demo/nightly/changes/1";
@@ -63,15 +64,18 @@ impl Scene {
         }
     }
 
-    async fn work(&self, mut request: Value) -> Result<Outcome, WorkFailure> {
+    async fn work(&self, request: Value) -> Result<Outcome, WorkFailure> {
+        self.work_until(request, watch::channel(false).1).await
+    }
+
+    async fn work_until(&self, mut request: Value, stop: run::Stop) -> Result<Outcome, WorkFailure> {
         request["target"] = self.target.clone();
         request["compression"] = json!("Zstd");
-        let (_, never_stopped) = tokio::sync::watch::channel(false);
         run::work(
             &serde_json::from_value(request).unwrap(),
             &self.mount_paths,
             Arc::default(),
-            never_stopped,
+            stop,
         )
         .await
     }
@@ -94,30 +98,33 @@ impl Scene {
         self.work(fetch).await.map(|_| folder)
     }
 
-    /// Writes three keys, each to an object of its own. The recorder merges them when it ends.
-    async fn record(&self, folder: &Path) {
-        let endpoints = format!("--endpoints={}", self.member.address());
-        let args = ["changes", "record", &format!("--dir={}", folder.display()), &endpoints];
-        let recorder = Helper::start(&args.map(String::from));
-        for number in 0..3 {
-            self.member.put(put("changed", number.to_string())).await;
-            let stored = Ok(Outcome::ChangesFound {
-                revision: self.member.revision().await,
-            });
-            let find = json!({"do": "findChanges", "key": CHANGES, "file": self.root.path().join("revision")});
-            wait::until("the change is stored", async || self.work(find.clone()).await == stored).await;
-        }
-        recorder.terminate().await.success();
+    /// Like a new pod: continues after what is stored, and stores three more changes, each in an object of its own.
+    async fn record(&self) {
+        let (local, port) = (tempfile::tempdir().unwrap(), ports::free());
+        let cluster_id = self.member.put(put("started", "")).await.header.unwrap().cluster_id;
+        let store = json!({"do": "storeChanges", "key": CHANGES, "folder": local.path(), "statusPort": port,
+                           "cluster": address(&self.member), "clusterId": format!("{cluster_id:x}"), "interval": "50ms"});
+        let (stop, stopped) = watch::channel(false);
+        let writes = async {
+            let client = MemberClient::default();
+            for number in 0..3 {
+                self.member.put(put("changed", number.to_string())).await;
+                let stored = format!("\"revision\":{}", self.member.revision().await);
+                wait::until("the change is stored", async || {
+                    let page = client.status_page(&format!("http://127.0.0.1:{port}")).await;
+                    page.is_ok_and(|page| page.contains(&stored))
+                })
+                .await;
+            }
+            stop.send_replace(true);
+        };
+        let (ended, ()) = tokio::join!(self.work_until(store, stopped), writes);
+        assert_eq!(ended, Ok(Outcome::ChangesStored));
     }
 
     async fn go_back_by_recorded_changes(&self, base: &Artifact) {
-        let local = tempfile::tempdir().unwrap();
-        let store = json!({"do": "storeChanges", "key": CHANGES, "folder": local.path(),
-                           "cluster": address(&self.member), "statusPort": ports::free()});
-        tokio::select! {
-            ended = self.work(store) => panic!("{ended:?}"),
-            () = async { self.record(local.path()).await; self.record(local.path()).await } => {}
-        }
+        self.record().await;
+        self.record().await;
         let revision = self.member.revision().await - 1;
         let folder = self.fetch("fetch", base, json!({"revision": revision})).await.unwrap();
         let [snapshot, changes, later] =

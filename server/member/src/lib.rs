@@ -20,6 +20,7 @@ mod log_rate_limit;
 mod maintenance;
 mod membership;
 mod metrics;
+mod open;
 mod peer_rpc;
 mod range;
 mod read;
@@ -59,11 +60,11 @@ pub use log_rate_limit::LogRateLimit;
 pub use maintenance::corruption::InitialCheckError;
 pub use membership::MemberInfo;
 pub use metrics::{ErrorCounts, MemberMetrics};
+pub use open::OpenMemberError;
 pub use range::KeyRange;
 pub use status::Status;
 pub use taffrail_consensus::{ConsensusError, Leadership, MemberId, MoveLeaderError, RaftProgress, histogram, metrics};
 pub use taffrail_store::{ApplyError, AuthError, Caller, RangeError, Sizes, View};
-pub use version::check_not_older;
 pub use write::TxnError;
 
 /// Handle to a running member. Cloning is cheap.
@@ -93,7 +94,7 @@ pub(crate) struct Inner {
 
 impl Member {
     /// Starts a member on a running node. `listener` must be the listener that the node was started with.
-    pub fn start(config: MemberConfig, store: Store, node: Node, listener: Arc<ApplyListener>) -> Self {
+    fn start(config: MemberConfig, store: Store, node: Node, listener: Arc<ApplyListener>) -> Self {
         let identity = node.identity();
         let started_at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let member = Member(Arc::new(Inner {

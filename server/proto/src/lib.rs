@@ -4,6 +4,7 @@
 //! understands them. The feature `messages` provides only the messages; `services` adds tonic's clients and servers.
 //! [`etcdserverpb::InternalRaftRequest`] is also the format of an entry in the raft log.
 
+pub mod agreements;
 #[cfg(feature = "services")]
 pub mod codec;
 

@@ -5,6 +5,8 @@ use std::time::Duration;
 use anyhow::{Error, Result, anyhow, ensure};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout, timeout_at};
+use taffrail_changes::{ChangeWatch, Revision, WatchError};
+use taffrail_client::RETRY_PAUSE;
 
 use super::Clusters;
 use super::cluster::Cluster;
@@ -15,8 +17,6 @@ use super::owner::Ownership;
 use super::port::CHECK_HOLDS;
 use super::progress::{Phase, SharedProgress};
 use super::switch::{Attempt, Remote, Verdict};
-use crate::changes::{ChangeWatch, Revision, WatchError};
-use crate::etcd_client::RETRY_PAUSE;
 use crate::proxy::MovableProxy;
 
 /// How often leases and the distance to the old cluster are checked.

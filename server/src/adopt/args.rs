@@ -5,33 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use clap::{Args, Parser, Subcommand};
+use clap::Args;
+use taffrail_client::{ClientUser, EtcdClient};
 
 use super::confirmation::Confirmation;
 use crate::config::duration::parse as duration;
 use crate::config::{Offer, Security};
-use crate::etcd_client::{ClientUser, EtcdClient, client, key_pair};
+use crate::etcd_client::{client, key_pair};
 use crate::tls::{self, TlsListener};
-
-#[derive(Parser)]
-#[command(
-    name = "taffrail",
-    about = "Let a new cluster take over a running one without downtime"
-)]
-pub struct Cli {
-    #[command(subcommand)]
-    pub command: AdoptCommand,
-}
-
-#[derive(Subcommand)]
-pub enum AdoptCommand {
-    /// Let a new cluster take over a running one without downtime
-    #[command(long_about = "Let a new cluster take over a running one without downtime.\n\n\
-        Create the new cluster from a snapshot of the old one, and let nobody use it. This command repeats every change \
-        on it, with the same revisions. Once both are level, it makes the old cluster refuse writes, compares the data, \
-        and moves the clients that use its own port. If anything does not fit, the old cluster goes on.")]
-    Adopt(Box<AdoptArgs>),
-}
 
 #[derive(Args)]
 pub struct AdoptArgs {

@@ -14,9 +14,9 @@ use taffrail_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use taffrail_proto::mvccpb::KeyValue;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Response, Status};
+use taffrail_client::{AuthenticatedChannel, EtcdClient, RETRY_PAUSE, is_temporary};
 
 use super::switch::{Remote, is_reserved};
-use crate::etcd_client::{AuthenticatedChannel, EtcdClient, RETRY_PAUSE, is_temporary};
 
 const PAGE_KEYS: i64 = 500;
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(10);

@@ -7,11 +7,11 @@ use anyhow::{Result, bail, ensure};
 use futures::future::join_all;
 use taffrail_proto::etcdserverpb::Compare;
 use tonic::Status;
+use taffrail_changes::Revision;
+use taffrail_client::{RETRY_PAUSE, is_temporary};
 
 use super::cluster::Cluster;
 use super::switch::Remote;
-use crate::changes::Revision;
-use crate::etcd_client::{RETRY_PAUSE, is_temporary};
 
 const TXNS_MAX: usize = 64;
 

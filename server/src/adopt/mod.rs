@@ -24,12 +24,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result, bail, ensure};
-use clap::Parser;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use adoption::Adoption;
-use args::{AdoptArgs, AdoptCommand};
 use cluster::Cluster;
 use confirmation::Confirmation;
 use owner::Ownership;
@@ -40,7 +38,7 @@ use crate::boot::stop_signal;
 use crate::proxy::{self, MovableProxy};
 use crate::telemetry;
 
-pub use args::Cli;
+pub use args::AdoptArgs;
 
 /// Each attempt compares all data, which is a load for the old cluster.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(30);
@@ -51,13 +49,9 @@ const PAUSE_WHILE_UNKNOWN: Duration = Duration::from_secs(1);
 type Clusters = Switch<Cluster>;
 
 /// Runs until the clients use the new cluster. With a port for clients, until a signal.
-pub fn run(words: &[String]) -> ExitCode {
-    let program = std::iter::once("taffrail");
-    let Cli {
-        command: AdoptCommand::Adopt(args),
-    } = Cli::parse_from(program.chain(words.iter().map(String::as_str)));
+pub fn run(args: &AdoptArgs) -> ExitCode {
     telemetry::start_plain_log(false);
-    telemetry::exit_code(proxy::block_on(adopt(&args)))
+    telemetry::exit_code(proxy::block_on(adopt(args)))
 }
 
 async fn adopt(args: &AdoptArgs) -> Result<()> {

@@ -54,3 +54,28 @@ impl SharedProgress {
         Router::new().route("/status", get(status))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+    use taffrail_crds::AdoptionStatus;
+
+    use super::*;
+
+    /// The member does not depend on the types of Kubernetes, so only this test ties both.
+    #[test]
+    fn the_operator_reads_every_field_of_the_page() {
+        for phase in [Phase::Starting, Phase::Copying, Phase::Switched] {
+            let page = json!(Progress {
+                phase,
+                keys: 1,
+                revision: 2,
+                revisions_behind: 3,
+                revisions_per_second: 4,
+                seconds_left: Some(5),
+                error: Some("6".into()),
+            });
+            assert_eq!(json!(from_value::<AdoptionStatus>(page.clone()).unwrap()), page);
+        }
+    }
+}

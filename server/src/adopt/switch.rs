@@ -11,10 +11,11 @@ use std::cmp::Ordering;
 use std::hash::{BuildHasher, RandomState};
 
 use anyhow::{Context, Result};
+use taffrail_proto::agreements::{ADOPTION_IDS, FIRST_FENCE};
 use tokio::sync::OnceCell;
 
-/// IDs of the leases and alarms of adoptions: "taffr" in ASCII, two bits for the kind, and a number.
-const RESERVED: i64 = i64::from_be_bytes(*b"taffr\0\0\0");
+/// The IDs have two bits for the kind, and a number.
+const RESERVED: i64 = ADOPTION_IDS.start().cast_signed();
 const NUMBERS: i64 = 1 << 22;
 const FINAL_VERDICTS: i64 = RESERVED;
 pub const OWNER: i64 = RESERVED + NUMBERS;
@@ -22,12 +23,12 @@ const RECEIPTS: i64 = RESERVED + 2 * NUMBERS;
 const ATTEMPTS: i64 = RESERVED + 3 * NUMBERS;
 /// The only fence of earlier versions, and their lease that marks a switch. It is raised beside the fence of each
 /// attempt, because their operator disarms any other alarm without a member.
-const EARLIER: i64 = i64::from_be_bytes(*b"taffrail");
+const EARLIER: i64 = FIRST_FENCE.cast_signed();
 /// More than a century. etcd allows nine billion seconds.
 const SWITCHED_TTL_S: i64 = 4_000_000_000;
 
 pub fn is_reserved(id: i64) -> bool {
-    (RESERVED..ATTEMPTS + NUMBERS).contains(&id)
+    ADOPTION_IDS.contains(&id.cast_unsigned())
 }
 
 /// The calls that a switch needs. One that fails may still take effect, at any later time.

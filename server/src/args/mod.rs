@@ -6,7 +6,6 @@
 
 mod file;
 mod flags;
-mod subcommand;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -16,7 +15,6 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Arg, ArgAction, Command};
 
 pub use flags::{FLAGS, Flag, FlagSupport, ValueKind};
-pub use subcommand::parse;
 
 /// Variables that are not flags but known.
 const KNOWN_VARIABLES: [&str; 3] = [

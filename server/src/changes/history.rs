@@ -8,8 +8,8 @@ use clap::Args;
 use jiff::Timestamp;
 use taffrail_proto::mvccpb::KeyValue;
 use taffrail_proto::mvccpb::event::EventType;
+use taffrail_changes::ChangeFolder;
 
-use super::folder::ChangeFolder;
 
 #[derive(Args)]
 pub struct History {

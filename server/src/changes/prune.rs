@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use clap::Args;
+use taffrail_changes::ChangeFolder;
 
-use super::folder::ChangeFolder;
 
 #[derive(Args)]
 pub struct Prune {

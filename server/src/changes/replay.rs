@@ -13,10 +13,8 @@ use taffrail_proto::etcdserverpb::{
 use taffrail_proto::taffrailpb::RecordedChanges;
 use taffrail_store::backup::{self, BackupFacts, RestoreOptions};
 use taffrail_store::{Applied, Applier, Entry, Options, Position, ROOT, Store};
+use taffrail_changes::{ChangeFile, last_revision, ChangeFolder, Revision, by_revision};
 
-use super::file::{ChangeFile, last_revision};
-use super::folder::ChangeFolder;
-use super::revisions::{Revision, by_revision};
 use crate::commands::snapshot::write_snapshot;
 use crate::config::{ETCD_VERSION, storage_version_of};
 

@@ -2,38 +2,23 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::path::Path;
 
-use clap::{CommandFactory, Parser};
+use clap::Subcommand;
 use clap_complete::{Shell, generate};
 
-use super::offline;
-use crate::{adopt, args, changes, proxy};
+use super::Command;
+use crate::args;
 
-#[derive(Parser)]
-#[command(name = "taffrail")]
-enum Cli {
-    /// Print a script that lets your shell complete this program's command line
-    Completion { shell: Shell },
-    /// Write the manual pages, for packages
-    #[command(hide = true)]
-    ManualPages { directory: PathBuf },
-}
-
-pub fn run(words: &[String]) -> ExitCode {
-    let program = std::iter::once("taffrail");
-    offline::exit_code(match Cli::parse_from(program.chain(words.iter().map(String::as_str))) {
-        Cli::Completion { shell } => {
-            generate(shell, &mut whole_command(), "taffrail", &mut std::io::stdout());
-            Ok(())
-        }
-        Cli::ManualPages { directory } => write_manual_pages(&directory).map_err(Into::into),
-    })
+/// Writes the script at once, because the generator panics if its reader has left.
+pub fn print(shell: Shell) -> std::io::Result<()> {
+    let mut script = Vec::new();
+    generate(shell, &mut whole_command(), "taffrail", &mut script);
+    std::io::stdout().write_all(&script)
 }
 
 /// Writes one page for the program and one for each subcommand.
-fn write_manual_pages(directory: &Path) -> std::io::Result<()> {
+pub fn write_manual_pages(directory: &Path) -> std::io::Result<()> {
     clap_mangen::generate_to(whole_command(), directory)?;
     // The generated synopsis would name each of the member's flags.
     let page = clap_mangen::Man::new(whole_command());
@@ -45,17 +30,9 @@ fn write_manual_pages(directory: &Path) -> std::io::Result<()> {
     page.render_subcommands_section(&mut out)
 }
 
-/// Returns the flags of a member together with all subcommands, which are parsed apart from each other.
+/// Returns the flags of a member together with all subcommands.
 fn whole_command() -> clap::Command {
-    let parts = [
-        offline::Cli::command(),
-        proxy::Cli::command(),
-        adopt::Cli::command(),
-        changes::Cli::command(),
-        Cli::command(),
-    ];
-    let subcommands = parts.iter().flat_map(clap::Command::get_subcommands);
-    args::command().subcommands(subcommands.cloned())
+    Command::augment_subcommands(args::command())
 }
 
 #[cfg(test)]

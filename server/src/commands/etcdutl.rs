@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::{offline, version};
+use super::version;
 
 const NAME: &str = "etcdutl";
 const KNOWN: &str = "etcdutl: the commands are snapshot restore, snapshot status, hashkv, defrag and version; \
@@ -30,9 +30,9 @@ pub fn error_prefix() -> &'static str {
 pub fn run(words: &[String]) -> ExitCode {
     let words = &command_first(words);
     match words.first().map(String::as_str) {
-        Some("snapshot") => offline::run(words),
-        Some("hashkv") => offline::run(&replace_command(&["snapshot", "hashkv"], words)),
-        Some("defrag") => offline::run(&replace_command(&["defragment"], words)),
+        Some("snapshot") => super::run(words),
+        Some("hashkv") => super::run(&replace_command(&["snapshot", "hashkv"], words)),
+        Some("defrag") => super::run(&replace_command(&["defragment"], words)),
         Some("version" | "--version") => version::print(),
         _ => {
             eprintln!("{KNOWN}");

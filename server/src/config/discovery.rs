@@ -1,11 +1,12 @@
 //! Settings for finding the initial members without naming them in the flags.
 
 use anyhow::{Result, bail, ensure};
+use taffrail_client::{ClientUser, KeepalivePings};
 
 use super::tls::{Security, offer, pair};
 use super::{bool_flag, duration_flag, interval_flag};
 use crate::args::Settings;
-use crate::etcd_client::{ClientUser, EtcdClientConfig, KeepalivePings};
+use crate::etcd_client::EtcdClientConfig;
 
 /// Another etcd cluster in which the initial members register themselves.
 #[derive(Debug, Clone)]

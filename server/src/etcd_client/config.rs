@@ -1,11 +1,14 @@
 //! The settings of a client for another etcd cluster.
 
-use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use taffrail_client::{ClientUser, Connection, Connector, EtcdClient, KeepalivePings};
+use taffrail_consensus::Dialer;
 
 use crate::config::{Offer, Security, Url};
+use crate::tls::PeerDialer;
 
 #[derive(Debug, Clone)]
 pub struct EtcdClientConfig {
@@ -19,43 +22,30 @@ pub struct EtcdClientConfig {
     pub pings: Option<KeepalivePings>,
 }
 
-/// HTTP/2 pings that detect a dead connection.
-#[derive(Debug, Clone)]
-pub struct KeepalivePings {
-    pub interval: Duration,
-    pub timeout: Duration,
-    pub while_idle: bool,
-}
-
-#[derive(Clone, PartialEq, Eq)]
-pub struct ClientUser {
-    pub name: String,
-    pub password: String,
-}
-
-/// Omits the password, so that it does not appear in logs.
-impl fmt::Debug for ClientUser {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("User").field("name", &self.name).finish_non_exhaustive()
-    }
-}
-
-impl ClientUser {
-    /// Parses `name`, or `name:password` if no separate password is given. Returns None without a name. A final newline
-    /// does not belong to the password: editors and `base64` add one to Secrets.
-    pub fn parse(user: &str, password: &str) -> Option<ClientUser> {
-        let (name, password) = match user.split_once(':') {
-            Some((name, beside)) if password.is_empty() => (name, beside),
-            _ => (user, password),
+impl EtcdClientConfig {
+    /// Does not connect yet. Fails on an invalid endpoint or an unusable certificate file.
+    pub fn client(self) -> Result<Arc<EtcdClient>> {
+        ensure!(!self.endpoints.is_empty(), "no endpoints found");
+        let secure = self.security.is_some();
+        let urls: Result<Vec<_>> = self.endpoints.iter().map(|each| endpoint_url(each, secure)).collect();
+        let urls = urls?;
+        let dialer = PeerDialer::new(self.security.unwrap_or_default(), self.offer)?;
+        let connector = Connector {
+            urls,
+            dial: Arc::new(move |url| {
+                let dialled = dialer.dial(url);
+                Box::pin(async { Ok(Box::new(dialled.await?) as Box<dyn Connection>) })
+            }),
+            dial_max: self.dial_max,
+            pings: self.pings,
         };
-        let (name, password) = (name.to_owned(), password.trim_end_matches(['\r', '\n']).to_owned());
-        (!name.is_empty()).then_some(ClientUser { name, password })
+        Ok(Arc::new(EtcdClient::new(connector, self.user, self.request_max)))
     }
 }
 
 /// An endpoint is a URL, `host:port`, or a Unix socket as `unix:path`. Without a scheme, `secure` decides about TLS;
 /// `http://` always means plain text.
-pub fn endpoint_url(endpoint: &str, secure: bool) -> Result<String> {
+fn endpoint_url(endpoint: &str, secure: bool) -> Result<String> {
     let endpoint = endpoint.trim();
     ensure!(!endpoint.is_empty(), "an endpoint must not be empty");
     let url = match endpoint.split_once(':') {
@@ -75,21 +65,6 @@ fn without_slashes(path: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_password_is_separate_or_follows_the_name() {
-        let user = |user, password| ClientUser::parse(user, password).map(|user| (user.name, user.password));
-        let expected = Some(("root".to_owned(), "secret".to_owned()));
-        assert_eq!(user("root", "secret"), expected);
-        assert_eq!(user("root:secret", ""), expected);
-        assert_eq!(user("root", "secret\n"), expected);
-        assert_eq!(user("", "secret"), None);
-    }
-
-    #[test]
-    fn a_password_is_not_shown() {
-        assert!(!format!("{:?}", ClientUser::parse("root:secret", "")).contains("secret"));
-    }
 
     #[test]
     fn a_missing_scheme_is_derived_from_the_tls_settings() {

@@ -6,19 +6,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
+use taffrail_client::{ClientUser, EtcdClient, KeepalivePings};
 
-use super::{ClientUser, EtcdClient, EtcdClientConfig, KeepalivePings};
+use super::EtcdClientConfig;
 use crate::config::{KeyPair, Offer, Security, pair};
 
 const DIAL_MAX: Duration = Duration::from_secs(5);
 /// Computing the hash of a large cluster takes long.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
-const PINGS: KeepalivePings = KeepalivePings {
-    interval: Duration::from_secs(5),
-    timeout: Duration::from_secs(5),
-    while_idle: true,
-};
-
 #[derive(Args)]
 pub struct ClusterFlags {
     /// Members of the cluster, comma-separated
@@ -80,13 +75,14 @@ pub fn client(
         ..Security::default()
     };
     let uses_tls = security.dialling.is_some() || security.authorities.is_some();
-    EtcdClient::new(EtcdClientConfig {
+    EtcdClientConfig {
         endpoints: endpoints.to_vec(),
         security: uses_tls.then_some(security),
         offer: Offer::anything(),
         user,
         dial_max: DIAL_MAX,
         request_max: REQUEST_MAX,
-        pings: Some(PINGS),
-    })
+        pings: Some(KeepalivePings::QUICK),
+    }
+    .client()
 }

@@ -7,22 +7,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clap::{ArgAction, Args, Parser, Subcommand};
+use clap::{ArgAction, Args, Subcommand};
 
 use crate::bootstrap::srv::{ClientQuery, SrvEndpoint};
-use crate::{args, telemetry};
+use crate::telemetry;
 
 pub use grpc_proxy::MovableProxy;
 
-#[derive(Parser)]
-#[command(name = "taffrail", about = "proxy related commands")]
-pub struct Cli {
-    #[command(subcommand)]
-    proxy: ProxyCommand,
-}
-
 #[derive(Subcommand)]
-enum ProxyCommand {
+pub enum ProxyCommand {
     /// gateway related command
     #[command(subcommand)]
     Gateway(GatewayCommand),
@@ -32,13 +25,13 @@ enum ProxyCommand {
 }
 
 #[derive(Subcommand)]
-enum GatewayCommand {
+pub enum GatewayCommand {
     /// start the gateway
     Start(gateway::Start),
 }
 
 #[derive(Subcommand)]
-enum GrpcProxyCommand {
+pub enum GrpcProxyCommand {
     /// start the grpc proxy
     Start(Box<grpc_proxy::Start>),
 }
@@ -77,12 +70,8 @@ impl ProxyArgs {
 }
 
 /// Runs until it is stopped by a signal.
-pub fn run(words: &[String]) -> ExitCode {
-    let cli: Cli = match args::parse(words) {
-        Ok(cli) => cli,
-        Err(code) => return code,
-    };
-    telemetry::exit_code(match cli.proxy {
+pub fn run(command: ProxyCommand) -> ExitCode {
+    telemetry::exit_code(match command {
         ProxyCommand::Gateway(GatewayCommand::Start(start)) => {
             telemetry::start_plain_log(false);
             block_on(gateway::serve(start))

@@ -10,19 +10,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use taffrail_api::{Allowlist, Api, ApiConfig, Grpc, HttpConfig, Metrics, OverloadConfig};
-use taffrail_consensus::{Node, NodeConfig, NodeSettings, Peer, PeerIdentity, ReplicatedState};
+use taffrail_consensus::{Node, NodeConfig, NodeSettings, Peer, PeerIdentity};
 use taffrail_member::{
-    ApplyListener, AuthConfig, AutoCompaction, CorruptionChecks, Limits, Member, MemberConfig, MembershipRules,
+    AuthConfig, AutoCompaction, CorruptionChecks, Limits, Member, MemberConfig, MembershipRules,
     TokenConfig,
 };
-use taffrail_store::{Options, Store};
+use taffrail_store::Options;
 use tokio::sync::{Notify, mpsc};
 
 use crate::machine::{self, ProcessId};
@@ -140,16 +140,6 @@ async fn follow_leadership(member: Member, leading_term: Arc<AtomicU64>, leaders
 }
 
 async fn start(spec: &MemberSpec, process: ProcessId, network: &Network) -> Result<(Node, Member)> {
-    let (path, options) = (spec.dir.join("store"), spec.store.clone());
-    let opened = tokio::task::spawn_blocking(move || Store::open(&path, &options)).await?;
-    let (store, applier) = opened.context("cannot open the store")?;
-    let listener = ApplyListener::new(&store);
-    let machine = ReplicatedState {
-        store: store.clone(),
-        applier,
-        listener: Arc::clone(&listener) as _,
-        entry_id: taffrail_member::id_of,
-    };
     let config = NodeConfig {
         identity: spec.identity,
         initial_members: spec.initial_members.clone(),
@@ -161,10 +151,8 @@ async fn start(spec: &MemberSpec, process: ProcessId, network: &Network) -> Resu
         host: spec.host,
         process,
     };
-    let node = Node::start_with(config, machine, Arc::new(dialer)).await;
-    let node = node.context("cannot start from the raft log")?;
-    let member = Member::start(member_config(spec), store, node.clone(), listener);
-    Ok((node, member))
+    let (dir, options) = (spec.dir.join("store"), spec.store.clone());
+    Ok(Member::open(member_config(spec), dir, options, config, Arc::new(dialer)).await?)
 }
 
 /// Serves connections until the listener closes.

@@ -150,7 +150,7 @@ fn alarm_of_a_full_disk_is_not_cleared() {
         matches!(remedy(&one, &[], false), Remedy::Disarm(_)),
         "the quota was the cause"
     );
-    facts(&mut one, 1).errors = vec![MemberFacts::DISK_IS_FULL.into()];
+    facts(&mut one, 1).errors = vec![taffrail_proto::agreements::DISK_IS_FULL.into()];
     assert!(matches!(remedy(&one, &[], false), Remedy::Compact(_)));
     assert_eq!(remedy(&one, &[], true), Remedy::DiskFull);
     let (is_on, reason, message) = condition(&one, ConditionType::NoSpace).unwrap();

@@ -355,26 +355,21 @@ fn planned_deployment(state: &ScheduleState) -> Deployment {
 }
 
 #[test]
-fn changes_are_recorded_by_a_pod_with_both_images() {
+fn changes_are_recorded_by_one_container() {
     let made = planned_deployment(&recording(None, json!({})));
     assert_eq!(made.name_any(), "s-changes");
     let pod = made.spec.template.spec.unwrap();
     let images: Vec<_> = pod.containers.iter().map(|one| one.image.as_deref().unwrap()).collect();
-    assert_eq!(images, ["taffrail:1", "operator:1"]);
-    let args = pod.containers[0].args.clone().unwrap();
-    for expected in [
-        "--cluster-id=c1",
-        "--endpoints=https://a-client.ns.svc.cluster.local:2379",
-        "--cacert=/etc/taffrail/client/ca.crt",
-        "--interval=500ms",
-    ] {
-        assert!(args.contains(&expected.to_owned()), "{expected} is not in {args:#?}");
-    }
-    let request = pod.containers[1].env.as_ref().unwrap()[0].value.clone().unwrap();
+    assert_eq!((images, pod.init_containers.is_none()), (vec!["operator:1"], true));
+    let request = pod.containers[0].env.as_ref().unwrap()[0].value.clone().unwrap();
     let Ok(Request::StoreChanges(request)) = serde_json::from_str(&request) else {
         panic!("{request}")
     };
     assert_eq!(request.key, "ns/a/s/changes/c1");
+    assert_eq!((&*request.cluster_id, &*request.interval), ("c1", "500ms"));
+    assert_eq!(request.cluster.url, "https://a-client.ns.svc.cluster.local:2379");
+    let mounts = pod.containers[0].volume_mounts.as_ref().unwrap();
+    assert!(mounts.iter().any(|one| one.mount_path == "/etc/taffrail/client"));
 }
 
 #[test]

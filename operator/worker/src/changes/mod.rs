@@ -1,40 +1,75 @@
-//! Stores recorded changes in the target of the backups, and fetches those that a restore needs.
+//! Records changes, stores them in the target of the backups, and fetches those that a restore needs.
 //!
-//! Input: the files of `taffrail changes record`. Output: an object for each, compressed and encrypted. Invariants: an
+//! Input: a running cluster. Output: an object for each file with its changes, compressed and encrypted. Invariants: an
 //! object is only deleted after another one with the same revisions was stored. The name of an object shows which revisions
 //! it contains, so no index is needed.
 
 mod fetch;
-mod name;
 mod prune;
+mod record;
 mod status;
 mod upload;
 
-use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
 
 use crate::mount_paths::MountPaths;
 use crate::progress::TransferProgress;
-use crate::request::FindChanges;
+use crate::request::StoreChanges;
+use crate::run::{Stop, stop_requested};
 use crate::store::BackupStore;
 use crate::{Outcome, WorkFailure};
+use status::SharedStatus;
 
 pub use fetch::{check, fetch};
-pub use name::ChangesName;
 pub use prune::prune;
-pub use upload::store;
+pub use taffrail_changes::ChangesName;
 
-/// Writes the last stored revision to a file.
-pub async fn find(
-    request: &FindChanges,
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Pause after a failure.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// Records and stores changes until it is stopped. Failures are retried, and shown on the status page. Recording does not
+/// wait for the store, except to find out where to begin.
+pub async fn store(
+    request: &StoreChanges,
     mount_paths: &MountPaths,
     progress: Arc<TransferProgress>,
+    stop: Stop,
 ) -> Result<Outcome, WorkFailure> {
-    let store = BackupStore::open(&request.target, mount_paths, progress, request.stall_seconds)?;
-    let revision = last_revision(&stored(&store, &request.key).await?);
-    let file = Path::new(&request.file);
-    std::fs::write(file, revision.to_string()).map_err(|error| WorkFailure::disk(file, &error))?;
-    Ok(Outcome::ChangesFound { revision })
+    let status = SharedStatus::default();
+    let storing = async {
+        loop {
+            let Err(failure) = upload::follow_recorder(request, mount_paths, progress.clone(), &status).await;
+            tracing::warn!(%failure, "cannot store changes, will try again");
+            status.lock().error = Some(failure.message);
+            sleep(RETRY_PAUSE).await;
+        }
+    };
+    let recording = async {
+        while let Err(failure) = record::record(request, mount_paths, &status, stop.clone()).await {
+            tracing::warn!(%failure, "cannot record changes, will try again");
+            status.set_recording_error(Some(failure.message));
+            tokio::select! {
+                () = sleep(RETRY_PAUSE) => {}
+                () = stop_requested(stop.clone()) => break,
+            }
+        }
+        // The cluster may be deleted together with this pod.
+        let last = last_revision(&upload::local_files(request)?);
+        while status.lock().revision < last {
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(Outcome::ChangesStored)
+    };
+    tokio::select! {
+        never = storing => never,
+        never = status.check(&request.cluster, mount_paths) => match never {},
+        failure = status.serve(request.status_port) => Err(failure),
+        stopped = recording => stopped,
+    }
 }
 
 fn last_revision(changes: &[ChangesName]) -> i64 {
@@ -46,7 +81,7 @@ async fn stored(store: &BackupStore, key: &str) -> Result<Vec<ChangesName>, Work
     let listed = store.list(key).await?;
     let names = listed.iter().filter_map(|object| object.key.rsplit('/').next());
     let mut stored: Vec<_> = names.filter_map(ChangesName::parse).collect();
-    name::sort(&mut stored);
+    ChangesName::sort(&mut stored);
     Ok(stored)
 }
 

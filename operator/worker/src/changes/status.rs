@@ -12,31 +12,54 @@ use jiff::Timestamp;
 use taffrail_crds::RecordedChanges;
 use taffrail_etcd_client::{DataError, Endpoint, EtcdSession, MemberClient};
 use tokio::net::TcpListener;
+use tokio::sync::SetOnce;
 use tokio::time::sleep;
 
 use crate::mount_paths::MountPaths;
 use crate::request::MemberAddress;
 use crate::{Reason, WorkFailure};
+use super::POLL_INTERVAL;
 
 const CALL_MAX: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
 #[derive(Clone, Default)]
-pub struct SharedStatus(Arc<Mutex<RecordedChanges>>);
+pub struct SharedStatus {
+    stored: Arc<Mutex<RecordedChanges>>,
+    recording_error: Arc<Mutex<Option<String>>>,
+    /// The last revision in the store when it first answered.
+    found: Arc<SetOnce<i64>>,
+}
 
 impl SharedStatus {
     pub fn lock(&self) -> MutexGuard<'_, RecordedChanges> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stored.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn set_recording_error(&self, error: Option<String>) {
+        *self.recording_error.lock().unwrap_or_else(PoisonError::into_inner) = error;
+    }
+
+    pub fn found_in_store(&self, revision: i64) {
+        // Only the first time counts.
+        let _ = self.found.set(revision);
+    }
+
+    /// Returns the last revision that earlier pods have stored, once the store has told it.
+    pub async fn stored_before(&self) -> i64 {
+        *self.found.wait().await
+    }
+
+    fn page(&self) -> String {
+        let mut page = self.lock().clone();
+        let recording_error = self.recording_error.lock().unwrap_or_else(PoisonError::into_inner);
+        page.error = page.error.or_else(|| recording_error.clone());
+        serde_json::to_string(&page).unwrap_or_default()
     }
 
     /// Serves the page until it fails.
     pub async fn serve(&self, port: u16) -> WorkFailure {
         let this = self.clone();
-        let status = async move || {
-            let json = serde_json::to_string(&*this.lock()).unwrap_or_default();
-            ([(CONTENT_TYPE, "application/json")], json)
-        };
+        let status = async move || ([(CONTENT_TYPE, "application/json")], this.page());
         let page = Router::new().route("/status", get(status));
         // An IPv6 socket also accepts IPv4, but some machines have no IPv6.
         let listener = match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {

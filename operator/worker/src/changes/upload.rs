@@ -1,4 +1,4 @@
-//! Stores the files of `taffrail changes record` while they are written.
+//! Stores the files of the recorder while they are written.
 //!
 //! The recorder replaces small files by a merged one from time to time. Then the objects of the small ones are deleted.
 
@@ -7,7 +7,6 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::FutureExt;
 use jiff::Timestamp;
@@ -15,50 +14,21 @@ use taffrail_crds::RecordedChanges;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::name::sort;
 use super::status::SharedStatus;
-use super::{ChangesName, stored};
-use crate::keys::Recipient;
+use super::{ChangesName, stored, POLL_INTERVAL};
+use crate::keys::{self, Recipient};
 use crate::mount_paths::MountPaths;
 use crate::pack::{Packed, Packer, ending};
 use crate::progress::TransferProgress;
 use crate::request::StoreChanges;
-use crate::run::{Stop, stop_requested};
 use crate::store::{BackupStore, Upload};
-use crate::{Outcome, Reason, WorkFailure, keys};
+use crate::{Reason, WorkFailure};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Pause after a failure.
-const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const PART_BYTES: usize = 8 << 20;
 const PIECE_BYTES: usize = 128 << 10;
 
-/// Stores changes until it is stopped. Failures are retried, and shown on the status page.
-pub async fn store(
-    request: &StoreChanges,
-    mount_paths: &MountPaths,
-    progress: Arc<TransferProgress>,
-    stop: Stop,
-) -> Result<Outcome, WorkFailure> {
-    let status = SharedStatus::default();
-    let storing = async {
-        loop {
-            let Err(failure) = follow_recorder(request, mount_paths, progress.clone(), &status).await;
-            tracing::warn!(%failure, "cannot store changes, will try again");
-            status.lock().error = Some(failure.message);
-            sleep(RETRY_PAUSE).await;
-        }
-    };
-    tokio::select! {
-        never = storing => never,
-        never = status.check(&request.cluster, mount_paths) => match never {},
-        failure = status.serve(request.status_port) => Err(failure),
-        () = stop_requested(stop) => Ok(Outcome::ChangesStored),
-    }
-}
-
 /// Stores files as they appear, until one cannot be stored.
-async fn follow_recorder(
+pub async fn follow_recorder(
     request: &StoreChanges,
     mount_paths: &MountPaths,
     progress: Arc<TransferProgress>,
@@ -66,6 +36,7 @@ async fn follow_recorder(
 ) -> Result<Infallible, WorkFailure> {
     let store = BackupStore::open(&request.target, mount_paths, progress, request.stall_seconds)?;
     let mut uploader = Uploader::open(&store, request, mount_paths).await?;
+    status.found_in_store(uploader.last_revision);
     loop {
         uploader.store_new_files().await?;
         uploader.update(&mut status.lock());
@@ -127,7 +98,7 @@ impl<'a> Uploader<'a> {
     }
 
     pub async fn store_new_files(&mut self) -> Result<(), WorkFailure> {
-        let local = local_files(Path::new(&self.request.folder))?;
+        let local = local_files(self.request)?;
         let oldest = local.first().map_or(i64::MAX, |file| file.first);
         self.stored.retain(|one| one.last >= oldest);
         for file in &local {
@@ -156,7 +127,7 @@ impl<'a> Uploader<'a> {
         let ended = Notify::new();
         let storing = async {
             while timeout(POLL_INTERVAL, ended.notified()).await.is_err() {
-                for file in local_files(Path::new(&self.request.folder))? {
+                for file in local_files(self.request)? {
                     if file.first == self.last_revision + 1
                         && let Some(stored) = self.upload(&file).await?
                     {
@@ -218,13 +189,14 @@ impl<'a> Uploader<'a> {
 }
 
 /// Returns the complete files in the folder of the recorder.
-fn local_files(folder: &Path) -> Result<Vec<ChangesName>, WorkFailure> {
+pub fn local_files(request: &StoreChanges) -> Result<Vec<ChangesName>, WorkFailure> {
+    let folder = Path::new(&request.folder);
     let entries = fs::read_dir(folder).map_err(|error| WorkFailure::disk(folder, &error))?;
     let names = entries
         .flatten()
         .filter_map(|entry| entry.file_name().into_string().ok());
     let mut files: Vec<_> = names.filter_map(|name| ChangesName::parse(&name)).collect();
-    sort(&mut files);
+    ChangesName::sort(&mut files);
     Ok(files)
 }
 

@@ -81,6 +81,8 @@ pub fn store_changes_of(target: BackupTarget, folder: &std::path::Path) -> Store
             url: "http://127.0.0.1:1".into(),
             server_name: String::new(),
         },
+        cluster_id: "c1".into(),
+        interval: "500ms".into(),
         status_port: 0,
         stall_seconds: STALL.as_secs(),
     }

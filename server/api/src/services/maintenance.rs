@@ -10,6 +10,7 @@ use taffrail_proto::etcdserverpb::downgrade_request::DowngradeAction;
 use taffrail_proto::etcdserverpb::maintenance_server::Maintenance;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+use taffrail_proto::agreements::DISK_IS_FULL;
 
 use super::GrpcResult;
 use crate::Api;
@@ -156,10 +157,6 @@ impl Api {
         }))
     }
 }
-
-/// Added to the NOSPACE alarm, which does not say whether the quota or the disk is the cause. The operator matches this
-/// text.
-const DISK_IS_FULL: &str = "the disk is nearly full";
 
 /// An empty etcd database has a size too, and etcdctl divides by it.
 fn at_least_one(bytes: u64) -> i64 {

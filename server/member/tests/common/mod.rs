@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use taffrail_consensus::{Node, NodeConfig, NodeSettings, Peer, PeerIdentity, ReplicatedState};
+use taffrail_consensus::{NodeConfig, NodeSettings, Peer, PeerIdentity, PlainDialer};
 use taffrail_member::watch::{WatchItem, WatchSpec, WatchStream};
 use taffrail_member::{
-    ApplyListener, AuthConfig, AutoCompaction, Caller, CorruptionChecks, KeyRange, Limits, Member, MemberConfig,
+    AuthConfig, AutoCompaction, Caller, CorruptionChecks, KeyRange, Limits, Member, MemberConfig,
     MembershipRules, TokenConfig,
 };
 use taffrail_proto::etcdserverpb::{CompactionRequest, PutRequest};
-use taffrail_store::{Options, Store};
+use taffrail_store::Options;
 use tokio::time::Instant;
 
 const MEMBER_ID: u64 = 7;
@@ -26,18 +26,11 @@ pub struct Living {
 /// Starts a single-member cluster. `adjust` can change its configuration first.
 pub async fn member(adjust: impl FnOnce(&mut MemberConfig)) -> Living {
     let dir = tempfile::tempdir().expect("temp dir");
-    let (store, applier) = Store::open(&dir.path().join("store"), &Options::default()).expect("fresh store");
-    let listener = ApplyListener::new(&store);
-    let machine = ReplicatedState {
-        store: store.clone(),
-        applier,
-        listener: Arc::clone(&listener) as _,
-        entry_id: taffrail_member::id_of,
-    };
-    let node = Node::start(node_config(&dir), machine).await.expect("node starts");
     let mut config = member_config();
     adjust(&mut config);
-    let member = Member::start(config, store, node, listener);
+    let (store, node) = (dir.path().join("store"), node_config(&dir));
+    let opened = Member::open(config, store, Options::default(), node, Arc::new(PlainDialer)).await;
+    let (_, member) = opened.expect("the member starts");
     member.publish().await;
     Living { member, _dir: dir }
 }

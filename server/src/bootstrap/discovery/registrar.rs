@@ -11,10 +11,10 @@ use taffrail_proto::etcdserverpb::{
 };
 use thiserror::Error;
 use tonic::{Status, Streaming};
+use taffrail_client::{EtcdClient, after_prefix};
 
 use super::registry::{DiscoveryRefused, Registrations, member_key, members_key, size, size_key};
 use crate::config::Discovery;
-use crate::etcd_client::{EtcdClient, after_prefix};
 
 /// The pause doubles with each retry up to 2^8 seconds.
 const DOUBLINGS_MAX: u32 = 8;
@@ -46,7 +46,7 @@ struct RegistryState {
 /// cluster is full or the token is unknown.
 pub async fn join(discovery: &Discovery, id: u64, own: &str) -> Result<String, DiscoveryError> {
     tracing::info!("Bootstrapping cluster using v3 discovery.");
-    let remote = EtcdClient::new(discovery.registry.clone()).map_err(DiscoveryError::EtcdClient)?;
+    let remote = discovery.registry.clone().client().map_err(DiscoveryError::EtcdClient)?;
     let token = discovery.token.clone();
     let mut registrar = Registrar {
         own_key: member_key(&token, id),

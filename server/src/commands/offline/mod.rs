@@ -12,30 +12,17 @@ mod migrate;
 mod new_cluster;
 mod state;
 
-use std::process::ExitCode;
-
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::Subcommand;
 
-use super::etcdutl;
 use super::snapshot::{self, SnapshotCommand};
 
 pub use directory::StoppedMember;
 pub use new_cluster::NewClusterArgs;
 pub use state::ReplayedState;
 
-#[derive(Parser)]
-#[command(
-    name = "taffrail",
-    about = "Work on the data directory of a stopped member, or on snapshot files"
-)]
-pub struct Cli {
-    #[command(subcommand)]
-    command: OfflineCommand,
-}
-
 #[derive(Subcommand)]
-enum OfflineCommand {
+pub enum OfflineCommand {
     /// Verify all data of a stopped member; the exit code is 1 if there is damage
     Check(check::CheckArgs),
     /// Reclaim all space that compaction and deletion have freed
@@ -51,36 +38,18 @@ enum OfflineCommand {
 }
 
 #[derive(Subcommand)]
-enum LogCommand {
+pub enum LogCommand {
     /// Print the raft log, one record per line
     Dump(log_dump::LogDumpArgs),
 }
 
-/// Runs the command given by the words.
-pub fn run(words: &[String]) -> ExitCode {
-    let cli = Cli::parse_from(std::iter::once("taffrail").chain(words.iter().map(String::as_str)));
-    let result = match cli.command {
+pub fn run(command: OfflineCommand) -> Result<()> {
+    match command {
         OfflineCommand::Check(options) => check::run(&options),
         OfflineCommand::Defragment(options) => defragment::run(&options),
         OfflineCommand::Log(LogCommand::Dump(options)) => log_dump::run(&options),
         OfflineCommand::Migrate(options) => migrate::run(&options),
         OfflineCommand::Snapshot(command) => snapshot::run(command),
-    };
-    exit_code(result)
-}
-
-/// Prints the error, if there is one, and returns the exit code.
-pub fn exit_code(result: Result<()>) -> ExitCode {
-    let Err(error) = result else { return ExitCode::SUCCESS };
-    if is_closed_pipe(&error) {
-        return ExitCode::SUCCESS;
     }
-    eprintln!("{}: {error:#}", etcdutl::error_prefix());
-    ExitCode::FAILURE
 }
 
-/// The reader has closed the pipe, as `head` does.
-fn is_closed_pipe(error: &anyhow::Error) -> bool {
-    let kind = error.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
-    kind == Some(std::io::ErrorKind::BrokenPipe)
-}

@@ -7,9 +7,9 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use taffrail_store::View;
 use taffrail_store::backup::{BackupFacts, BackupStream};
+use taffrail_changes::complete_file;
 
 use crate::commands::offline::{ReplayedState, StoppedMember};
-use crate::complete_file;
 use crate::config::{ETCD_VERSION, storage_version_of};
 
 #[derive(Args)]

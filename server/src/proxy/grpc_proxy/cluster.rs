@@ -8,9 +8,9 @@ use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use taffrail_proto::etcdserverpb::{Member, MemberListRequest, MemberListResponse, RangeRequest};
 use tonic::Status;
 use tonic::body::Body;
+use taffrail_client::{EtcdClient, after_prefix};
 
 use super::relay::unary;
-use crate::etcd_client::{EtcdClient, after_prefix};
 
 /// What the proxy reports as the members of the cluster.
 #[derive(Debug, Clone)]

@@ -4,11 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use taffrail_client::KeepalivePings;
 
 use super::args::Start;
 use crate::bootstrap::srv::{SrvEndpoint, resolve};
 use crate::config::{Address, KeyPair, ListenEndpoint, Offer, Security, Url, pair};
-use crate::etcd_client::{EtcdClientConfig, KeepalivePings};
+use crate::etcd_client::EtcdClientConfig;
 use crate::proxy::split;
 use crate::tls;
 

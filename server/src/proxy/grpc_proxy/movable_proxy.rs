@@ -10,12 +10,12 @@ use hyper_util::rt::TokioExecutor;
 use hyper_util::server::conn::auto::Builder;
 use tokio::sync::{OwnedRwLockWriteGuard, watch};
 use tokio::time::{Instant, timeout};
+use taffrail_client::EtcdClient;
 
 use super::cluster::Advertised;
 use super::config;
 use super::service::{ProxyService, Route};
 use super::start::{accept, drain};
-use crate::etcd_client::EtcdClient;
 use crate::open_files::OpenFiles;
 use crate::serve::{ConnectionLimit, Listener, SocketOptions, connection_builder};
 use crate::tls::TlsListener;

@@ -6,11 +6,10 @@ use axum::http::{Request, Response};
 use taffrail_proto::etcdserverpb as pb;
 use tonic::Status;
 use tonic::body::Body;
+use taffrail_client::EtcdClient;
 
 use super::namespace::Namespace;
-use super::relay::forward_unary;
-use super::relay::relay;
-use crate::etcd_client::EtcdClient;
+use super::relay::{forward_unary, relay};
 
 /// Translates the keys in calls of KV and in LeaseTimeToLive, and forwards other calls unchanged. As in etcd, Lock,
 /// Election and Maintenance therefore see all keys.

@@ -19,9 +19,9 @@ use taffrail_member::metrics;
 use taffrail_proto::etcdserverpb::RangeRequest;
 use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use tonic::Code;
+use taffrail_client::EtcdClient;
 
 use super::watch::ProxyWatchHub;
-use crate::etcd_client::EtcdClient;
 
 metrics! {
     /// Metrics of the proxy (etcd proxy/grpcproxy/metrics.go). There is no cache, so its metrics are always zero.

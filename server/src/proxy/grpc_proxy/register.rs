@@ -7,9 +7,9 @@ use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use taffrail_proto::etcdserverpb::lease_client::LeaseClient;
 use taffrail_proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest};
 use tonic::Status;
+use taffrail_client::EtcdClient;
 
 use super::cluster::{Advertised, host_name};
-use crate::etcd_client::EtcdClient;
 
 /// Pause before the next attempt.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -14,9 +14,9 @@ use taffrail_proto::codec::FittingCodec;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
+use taffrail_client::EtcdClient;
 use tower::ServiceExt;
 
-use crate::etcd_client::EtcdClient;
 
 /// Forwards a call to the current member. It is not retried, because only the client knows whether that is safe.
 pub async fn relay(remote: Arc<EtcdClient>, request: Request<Body>) -> Response<Body> {

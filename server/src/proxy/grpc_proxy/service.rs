@@ -14,14 +14,14 @@ use tokio::sync::{Notify, RwLock, watch};
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::{Code, Status};
+use taffrail_client::EtcdClient;
 use tower::ServiceExt;
 
+use super::{namespaced, relay};
 use super::cluster::{self, Advertised};
 use super::namespace::Namespace;
 use super::pages::{self, HttpState, ProxyMetrics};
 use super::watch::{ProxyWatchHub, WatchProxy};
-use super::{namespaced, relay};
-use crate::etcd_client::EtcdClient;
 use crate::serve::is_grpc;
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";

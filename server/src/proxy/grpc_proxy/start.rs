@@ -9,18 +9,15 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use taffrail_client::EtcdClient;
 
 use super::args::Start;
 use super::cluster::Advertised;
 use super::service::ProxyService;
 use super::{config, register};
 use crate::boot::stop_signal;
-use crate::etcd_client::EtcdClient;
 use crate::open_files::OpenFiles;
-use crate::serve::{
-    AcceptedConnection, AnyAuthority, ConnectionLimit, Listener, PendingConnection, SocketOptions, connection_builder,
-    wait_until_set,
-};
+use crate::serve::{AcceptedConnection, AnyAuthority, ConnectionLimit, Listener, PendingConnection, SocketOptions, connection_builder, wait_until_set};
 use crate::telemetry;
 
 /// How long open calls may take when the proxy stops. Watches do not end by themselves.
@@ -39,7 +36,7 @@ pub async fn serve(start: &Start) -> Result<()> {
     let listener = Listener::open(&endpoint, &options, tls.as_ref(), &limit)?;
     let address = &start.proxy.listen_addr;
     tracing::info!(address, "listening for gRPC proxy client requests");
-    let remote = EtcdClient::new(config::upstream(start).await?)?;
+    let remote = config::upstream(start).await?.client()?;
     tracing::info!(endpoints = format!("{:?}", remote.urls()), "proxying");
     let advertised = Advertised {
         url: start.advertise_client_url.clone(),

@@ -407,7 +407,7 @@ fn unavailable_member_is_replaced_only_after_the_timeout() {
 #[test]
 fn a_cluster_that_was_taken_over_keeps_refusing_writes() {
     let mut fixture = Fixture::of(3, 3);
-    for member_id in [Alarm::TAKEN_OVER, u64::from_be_bytes(*b"taffr\xc1\x02\x03")] {
+    for member_id in [u64::from_be_bytes(*b"taffrail"), u64::from_be_bytes(*b"taffr\xc1\x02\x03")] {
         fixture.observed.alarms = vec![Alarm {
             member_id,
             kind: AlarmKind::Corrupt,

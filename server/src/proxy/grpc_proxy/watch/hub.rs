@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use taffrail_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use tokio::sync::mpsc;
 use tonic::Status;
+use taffrail_client::{EtcdClient, WatchCursor};
 
 use super::client_watcher::{ClientWatcher, StreamMessage};
 use super::shared_watch::{Delivery, ResponseOutcome, SharedWatch};
 use super::target::WatchTarget;
 use super::upstream;
-use crate::etcd_client::{EtcdClient, WatchCursor};
 use crate::proxy::grpc_proxy::pages::ProxyMetrics;
 
 pub struct ProxyWatchHub {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use taffrail_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
+use taffrail_client::{Received, WatchCursor};
 
 use super::client_watcher::{ClientWatcher, ClientWatcherId, StreamMessage, StreamQueue};
 use super::target::progress;
-use crate::etcd_client::{Received, WatchCursor};
 
 pub struct SharedWatch {
     pub cursor: WatchCursor,

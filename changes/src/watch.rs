@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep};
 use tokio_stream::{StreamExt, StreamMap};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status, Streaming};
+use taffrail_client::{EtcdClient, RETRY_PAUSE, Received, WatchCursor};
 
-use super::revisions::{Revision, by_revision};
-use crate::etcd_client::{EtcdClient, RETRY_PAUSE, Received, WatchCursor};
+use crate::revisions::{Revision, by_revision};
 
 /// How long a member may need to apply a revision that another one has reported.
 const CATCH_UP_MAX: Duration = Duration::from_secs(60);

@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use crate::data_dir::sync_dir;
-
 /// Writes a temporary file, syncs it and renames it. Returns the result of `content`. Only the owner may read the file,
 /// because snapshots and recorded changes contain secrets.
 pub fn write<T>(path: &Path, content: impl FnOnce(&mut File) -> Result<T>) -> Result<T> {
@@ -30,3 +28,10 @@ pub fn write<T>(path: &Path, content: impl FnOnce(&mut File) -> Result<T>) -> Re
     sync_dir(dir.unwrap_or(Path::new(".")))?;
     Ok(written)
 }
+
+pub fn sync_dir(dir: &Path) -> Result<()> {
+    File::open(dir)
+        .and_then(|dir| dir.sync_all())
+        .with_context(|| format!("cannot sync {}", dir.display()))
+}
+

@@ -4,9 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
 use arc_swap::ArcSwap;
-use taffrail_consensus::ByteStream;
 use taffrail_proto::etcdserverpb::cluster_client::ClusterClient;
 use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use taffrail_proto::etcdserverpb::lease_client::LeaseClient;
@@ -14,11 +12,8 @@ use taffrail_proto::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest, Ra
 use tokio::sync::watch;
 use tonic::{Code, Response, Status};
 
-use super::config::endpoint_url;
-use super::connection::{Connector, EndpointConnection};
-use super::credentials::{AuthenticatedChannel, Tokens};
-use super::{ClientUser, EtcdClientConfig};
-use crate::tls::PeerDialer;
+use crate::connection::{Connection, Connector, EndpointConnection};
+use crate::credentials::{AuthenticatedChannel, ClientUser, Tokens};
 
 pub struct EtcdClient {
     connector: ArcSwap<Connector>,
@@ -30,30 +25,8 @@ pub struct EtcdClient {
 }
 
 impl EtcdClient {
-    /// Does not connect yet. Fails on an invalid endpoint or an unusable certificate file.
-    pub fn new(config: EtcdClientConfig) -> Result<Arc<Self>> {
-        let secure = config.security.is_some();
-        let urls: Result<Vec<_>> = config.endpoints.iter().map(|each| endpoint_url(each, secure)).collect();
-        let connector = Connector {
-            urls: urls?,
-            dialer: PeerDialer::new(config.security.unwrap_or_default(), config.offer)?.into(),
-            dial_max: config.dial_max,
-            pings: config.pings,
-        };
-        ensure!(!connector.urls.is_empty(), "no endpoints found");
-        Ok(Arc::new(Self::with(connector, config.user, config.request_max)))
-    }
-
-    /// Returns a client with the same settings for one member.
-    pub fn only(&self, url: &str) -> Self {
-        let connector = Connector {
-            urls: vec![url.to_owned()],
-            ..Connector::clone(&self.connector.load())
-        };
-        Self::with(connector, self.tokens.user.clone(), self.request_max)
-    }
-
-    fn with(connector: Connector, user: Option<ClientUser>, request_max: Duration) -> Self {
+    /// Does not connect yet.
+    pub fn new(connector: Connector, user: Option<ClientUser>, request_max: Duration) -> Self {
         let connector = Arc::new(connector);
         EtcdClient {
             connection: ArcSwap::from_pointee(Connector::connection(&connector, 0)),
@@ -62,6 +35,15 @@ impl EtcdClient {
             request_max,
             moves: watch::Sender::default(),
         }
+    }
+
+    /// Returns a client with the same settings for one member.
+    pub fn only(&self, url: &str) -> Self {
+        let connector = Connector {
+            urls: vec![url.to_owned()],
+            ..Connector::clone(&self.connector.load())
+        };
+        Self::new(connector, self.tokens.user.clone(), self.request_max)
     }
 
     pub fn connection(&self) -> Arc<EndpointConnection> {
@@ -98,7 +80,7 @@ impl EtcdClient {
     }
 
     /// Opens a separate connection to one of the URLs.
-    pub async fn dial(&self, url: &str) -> io::Result<Box<dyn ByteStream>> {
+    pub async fn dial(&self, url: &str) -> io::Result<Box<dyn Connection>> {
         self.connector.load_full().dial(url).await
     }
 

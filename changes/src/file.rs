@@ -14,10 +14,8 @@ use jiff::Timestamp;
 use prost::Message;
 use taffrail_proto::taffrailpb::RecordedChanges;
 
-use crate::complete_file;
+use crate::{ChangesName, complete_file};
 
-const ENDING: &str = ".changes";
-const TIME_FORMAT: &str = "%Y%m%dT%H%M%S%.3fZ";
 const MAGIC: &[u8; 8] = b"TaffrChg";
 const VERSION: u32 = 1;
 /// A revision can change any number of keys. More than this in one record is damage.
@@ -36,16 +34,8 @@ pub struct ChangeFile {
 impl ChangeFile {
     /// Returns None for other files.
     pub fn of(path: PathBuf) -> Option<Self> {
-        let name = path.file_name()?.to_str()?.strip_suffix(ENDING)?;
-        let (first, rest) = name.split_once('-')?;
-        let (last, since) = rest.split_once('-')?;
-        let (first, last, since) = (first.parse().ok()?, last.parse().ok()?, since.parse().ok()?);
-        (first <= last).then_some(Self {
-            first,
-            last,
-            since,
-            path,
-        })
+        let name = ChangesName::parse(path.file_name()?.to_str()?).filter(ChangesName::is_plain)?;
+        Some(Self { first: name.first, last: name.last, since: name.since, path })
     }
 
     /// Writes a file that is either complete and durable, or missing.
@@ -56,8 +46,7 @@ impl ChangeFile {
         since: Timestamp,
         records: impl FnOnce(&mut dyn Write) -> Result<()>,
     ) -> Result<Self> {
-        let time = since.strftime(TIME_FORMAT);
-        let path = dir.join(format!("{first:020}-{last:020}-{time}{ENDING}"));
+        let path = dir.join(ChangesName::text((first, last), since));
         complete_file::write(&path, |file| {
             let mut out = BufWriter::new(file);
             out.write_all(MAGIC)?;

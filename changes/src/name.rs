@@ -4,6 +4,8 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
+const ENDING: &str = ".changes";
+
 /// The first and the last revision in a file or object, and when the first one was received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangesName {
@@ -14,9 +16,14 @@ pub struct ChangesName {
 }
 
 impl ChangesName {
+    /// Returns the name of a file.
+    pub(crate) fn text((first, last): (i64, i64), since: Timestamp) -> String {
+        format!("{first:020}-{last:020}-{}{ENDING}", since.strftime("%Y%m%dT%H%M%S%.3fZ"))
+    }
+
     /// Returns None for other files.
     pub fn parse(name: &str) -> Option<Self> {
-        let (stem, ending) = name.split_once(".changes")?;
+        let (stem, ending) = name.split_once(ENDING)?;
         let mut parts = stem.splitn(3, '-');
         let (first, last) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
         let since = parts.next()?.parse().ok()?;
@@ -29,15 +36,20 @@ impl ChangesName {
         })
     }
 
+    /// Returns whether it is neither compressed nor encrypted.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.name.ends_with(ENDING)
+    }
+
+    /// Sorts by the first revision. Of those with the same one, the largest comes first.
+    pub fn sort(all: &mut [Self]) {
+        all.sort_by_key(|one| (one.first, Reverse(one.last)));
+    }
+
     /// Returns whether this contains all revisions of the other.
     pub fn covers(&self, other: &Self) -> bool {
         self.first <= other.first && other.last <= self.last
     }
-}
-
-/// Sorts by the first revision. Of those with the same one, the largest comes first.
-pub fn sort(all: &mut [ChangesName]) {
-    all.sort_by_key(|one| (one.first, Reverse(one.last)));
 }
 
 #[cfg(test)]

@@ -4,15 +4,38 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
-use taffrail_consensus::{ByteStream, Dialer};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::transport::{Channel, Endpoint, Uri};
-
-use super::KeepalivePings;
-use crate::tls::PeerDialer;
 
 /// HTTP/2 flow control window of a stream.
 const WINDOW_BYTES: u32 = 4 << 20;
+
+/// A two-way stream of bytes.
+pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Connection for T {}
+
+/// Opens a connection to a URL, with TLS if the URL asks for it.
+pub type Dial = Arc<dyn Fn(&str) -> BoxFuture<'static, io::Result<Box<dyn Connection>>> + Send + Sync>;
+
+/// HTTP/2 pings that detect a dead connection.
+#[derive(Debug, Clone)]
+pub struct KeepalivePings {
+    pub interval: Duration,
+    pub timeout: Duration,
+    pub while_idle: bool,
+}
+
+impl KeepalivePings {
+    /// Notices within ten seconds that a member hangs.
+    pub const QUICK: Self = Self {
+        interval: Duration::from_secs(5),
+        timeout: Duration::from_secs(5),
+        while_idle: true,
+    };
+}
 
 /// A connection that is opened on first use.
 pub struct EndpointConnection {
@@ -22,15 +45,16 @@ pub struct EndpointConnection {
 }
 
 #[derive(Clone)]
-pub(super) struct Connector {
+pub struct Connector {
+    /// At least one.
     pub urls: Vec<String>,
-    pub dialer: Arc<PeerDialer>,
+    pub dial: Dial,
     pub dial_max: Duration,
     pub pings: Option<KeepalivePings>,
 }
 
 impl Connector {
-    pub fn connection(connector: &Arc<Connector>, first: usize) -> EndpointConnection {
+    pub(crate) fn connection(connector: &Arc<Connector>, first: usize) -> EndpointConnection {
         let dialled = Arc::clone(connector);
         let connect = tower::service_fn(move |_: Uri| {
             let connector = Arc::clone(&dialled);
@@ -52,7 +76,7 @@ impl Connector {
         EndpointConnection { first, channel }
     }
 
-    async fn dial_any(&self, first: usize) -> io::Result<Box<dyn ByteStream>> {
+    async fn dial_any(&self, first: usize) -> io::Result<Box<dyn Connection>> {
         let mut last = io::Error::other("no endpoint is known");
         let (before, from) = self.urls.split_at(first);
         for url in from.iter().chain(before) {
@@ -64,9 +88,9 @@ impl Connector {
         Err(last)
     }
 
-    pub async fn dial(&self, url: &str) -> io::Result<Box<dyn ByteStream>> {
+    pub(crate) async fn dial(&self, url: &str) -> io::Result<Box<dyn Connection>> {
         let timed_out = |_| Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
-        let dialled = tokio::time::timeout(self.dial_max, self.dialer.dial(url)).await;
+        let dialled = tokio::time::timeout(self.dial_max, (self.dial)(url)).await;
         dialled.unwrap_or_else(timed_out)
     }
 }

@@ -1,4 +1,4 @@
-//! Parses the command lines of etcd's subcommands.
+//! Parses the command lines of etcd's subcommands, which are the proxies.
 
 use std::process::ExitCode;
 
