@@ -283,6 +283,10 @@ spec:
                         description: 'Size limit of the scratch volume for verification and restore. Default: no limit.'
                         nullable: true
                         type: string
+                      seLinuxLevel:
+                        description: An SELinux level such as `s0:c100,c200`. Pods that use one volume at the same time need the same one.
+                        nullable: true
+                        type: string
                       serviceAccountName:
                         description: 'A ServiceAccount with access to the object store, for targets without a Secret. Default: none.'
                         nullable: true
@@ -334,7 +338,9 @@ spec:
                             minLength: 3
                             type: string
                           credentialsSecretRef:
-                            description: 'A Secret with `accountKey` or `sasToken`. Absent: the pod''s identity is used.'
+                            description: |-
+                              A Secret with `accountKey`, or `sasToken`, or `tenantId`, `clientId` and `clientSecret`. Absent: the pod's identity
+                              is used.
                             nullable: true
                             properties:
                               name:
@@ -406,8 +412,8 @@ spec:
                             type: string
                           credentialsSecretRef:
                             description: |-
-                              A Secret with `accessKeyId` and `secretAccessKey`, and optionally `sessionToken` and `ca.crt`. Absent: the pod's
-                              identity is used (`serviceAccountName`).
+                              A Secret with `accessKeyId` and `secretAccessKey`, and optionally `sessionToken` and `ca.crt`. Absent, or with
+                              `ca.crt` alone: the pod's identity is used (`serviceAccountName`).
                             nullable: true
                             properties:
                               name:
@@ -429,6 +435,11 @@ spec:
                           forcePathStyle:
                             description: Put the name of the bucket into the path of URLs instead of the host name. Many compatible stores require this.
                             type: boolean
+                          kmsKeyId:
+                            description: ID or ARN of the key for that. On its own, it means `aws:kms`.
+                            maxLength: 2048
+                            nullable: true
+                            type: string
                           prefix:
                             description: Prefix for the names of objects.
                             maxLength: 512
@@ -441,6 +452,12 @@ spec:
                             description: Region of the bucket.
                             maxLength: 64
                             nullable: true
+                            type: string
+                          serverSideEncryption:
+                            description: 'Asks the store to encrypt each object, as some bucket policies demand: `AES256`, `aws:kms` or `aws:kms:dsse`.'
+                            maxLength: 16
+                            nullable: true
+                            pattern: ^(AES256|aws:kms|aws:kms:dsse)$
                             type: string
                         required:
                         - bucket
