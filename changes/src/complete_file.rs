@@ -34,4 +34,3 @@ pub fn sync_dir(dir: &Path) -> Result<()> {
         .and_then(|dir| dir.sync_all())
         .with_context(|| format!("cannot sync {}", dir.display()))
 }
-

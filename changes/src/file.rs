@@ -35,7 +35,12 @@ impl ChangeFile {
     /// Returns None for other files.
     pub fn of(path: PathBuf) -> Option<Self> {
         let name = ChangesName::parse(path.file_name()?.to_str()?).filter(ChangesName::is_plain)?;
-        Some(Self { first: name.first, last: name.last, since: name.since, path })
+        Some(Self {
+            first: name.first,
+            last: name.last,
+            since: name.since,
+            path,
+        })
     }
 
     /// Writes a file that is either complete and durable, or missing.

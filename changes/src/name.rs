@@ -18,7 +18,10 @@ pub struct ChangesName {
 impl ChangesName {
     /// Returns the name of a file.
     pub(crate) fn text((first, last): (i64, i64), since: Timestamp) -> String {
-        format!("{first:020}-{last:020}-{}{ENDING}", since.strftime("%Y%m%dT%H%M%S%.3fZ"))
+        format!(
+            "{first:020}-{last:020}-{}{ENDING}",
+            since.strftime("%Y%m%dT%H%M%S%.3fZ")
+        )
     }
 
     /// Returns None for other files.

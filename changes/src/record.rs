@@ -14,12 +14,12 @@ use anyhow::{Context, Result, bail};
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use prost::Message;
+use taffrail_client::{EtcdClient, RETRY_PAUSE};
 use taffrail_proto::etcdserverpb::LeaseGrantRequest;
 use taffrail_proto::taffrailpb::RecordedChanges;
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 use tonic::Status;
-use taffrail_client::{EtcdClient, RETRY_PAUSE};
 
 use crate::file::{ChangeFile, write_record};
 use crate::folder::{ChangeFolder, merge};

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::stream::{self, BoxStream};
+use taffrail_client::{EtcdClient, RETRY_PAUSE, Received, WatchCursor};
 use taffrail_proto::etcdserverpb as pb;
 use taffrail_proto::etcdserverpb::watch_client::WatchClient;
 use taffrail_proto::etcdserverpb::watch_request::RequestUnion;
@@ -11,7 +12,6 @@ use tokio::time::{Instant, sleep};
 use tokio_stream::{StreamExt, StreamMap};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status, Streaming};
-use taffrail_client::{EtcdClient, RETRY_PAUSE, Received, WatchCursor};
 
 use crate::revisions::{Revision, by_revision};
 

@@ -53,7 +53,9 @@ impl AuthToken {
         };
         let answer = AuthClient::new(channel).authenticate(request).await?;
         let token = answer.into_inner().token.parse();
-        Ok(Self(Some(token.map_err(|_| Status::internal("the token cannot be sent"))?)))
+        Ok(Self(Some(
+            token.map_err(|_| Status::internal("the token cannot be sent"))?,
+        )))
     }
 
     pub fn is_set(&self) -> bool {
@@ -111,7 +113,6 @@ impl Tokens {
     }
 }
 
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,5 +131,4 @@ mod tests {
     fn a_password_is_not_shown() {
         assert!(!format!("{:?}", ClientUser::parse("root:secret", "")).contains("secret"));
     }
-
 }

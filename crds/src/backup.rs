@@ -145,6 +145,13 @@ pub enum BackupPhase {
     Expired,
 }
 
+impl BackupPhase {
+    /// Returns whether no more work is done for the backup.
+    pub fn is_over(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Failed | Self::Unusable | Self::Expired)
+    }
+}
+
 /// What was stored. The manifest beside the object has the same fields.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]

@@ -183,3 +183,13 @@ pub struct DefragmentedMember {
 fn five_minutes() -> i64 {
     300
 }
+
+impl EtcdDefragmentation {
+    pub fn is_over(&self) -> bool {
+        let phase = self.status.as_ref().map(|status| status.phase);
+        matches!(
+            phase,
+            Some(DefragmentationPhase::Succeeded | DefragmentationPhase::Failed)
+        )
+    }
+}

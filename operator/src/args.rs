@@ -7,8 +7,8 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use taffrail_worker::run::BackupFlags;
 
-use crate::context::OperatorSettings;
 use crate::defaults::MemberDefaults;
+use crate::state::context::OperatorSettings;
 
 /// Kubernetes operator for etcd clusters.
 #[derive(Parser, Debug)]

@@ -1,15 +1,24 @@
 //! The operator: reconciles EtcdClusters, their backups, and their users.
+//!
+//! Each folder imports only those after it: `runtime`; the controllers `access`, `schedule`, `backup` and
+//! `defragmentation`; `cluster`; `work`; `state`; `kube`.
 
+pub mod access;
 pub mod args;
-pub mod context;
-pub mod controllers;
+pub mod backup;
+pub mod cluster;
+mod cron;
 pub mod defaults;
+pub mod defragmentation;
+pub mod error;
+mod kube;
 pub mod names;
-mod owner;
 pub mod problem;
 pub mod rbac;
 pub mod runtime;
-pub mod secrets;
+pub mod schedule;
+pub mod state;
+mod work;
 
 #[cfg(test)]
 mod testing;

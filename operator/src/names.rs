@@ -1,5 +1,7 @@
 //! Names of all objects that belong to a cluster.
 
+use kube::ResourceExt;
+use sha2::{Digest, Sha256};
 use taffrail_crds::EtcdCluster;
 
 /// Makes a Taffrail member behave like an etcd version. A stock etcd only logs that it does not know the variable.
@@ -9,6 +11,29 @@ pub const FIELD_MANAGER: &str = "taffrail-operator";
 pub const CLIENT_PORT: i32 = 2379;
 pub const PEER_PORT: i32 = 2380;
 pub const METRICS_PORT: i32 = 2381;
+pub const DATA: &str = "/var/lib/etcd";
+pub const CLIENT_CERTIFICATES: &str = "/etc/etcd/client";
+pub const PEER_CERTIFICATES: &str = "/etc/etcd/peer";
+/// Pod annotation: `http` or `https`, the scheme of the pod's client port.
+pub const CLIENT_SCHEME: &str = "etcd.taffrail.dev/client-scheme";
+/// The container that runs the member.
+pub const CONTAINER: &str = "etcd";
+
+/// Namespace and name of a cluster.
+pub type ClusterKey = (String, String);
+
+/// Returns the namespace and the name of an object.
+pub fn key_of(object: &impl ResourceExt) -> ClusterKey {
+    (object.namespace().unwrap_or_default(), object.name_any())
+}
+
+/// The first 8 bytes of a SHA-256, enough to notice a change.
+pub fn short_hash(text: &[u8]) -> String {
+    Sha256::digest(text)[..8]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}
 
 /// Names of the objects of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use kube::runtime::controller::Action;
 use serde_json::{Value, json};
 use taffrail_crds::EtcdCluster;
 use taffrail_etcd_client::{Endpoint, Etcd, EtcdError};
-use taffrail_operator::context::Context;
+use taffrail_operator::state::context::Context;
 use world::{FakeEtcd, FaultInjector, Key, Scenario, World, operator, run, with_all_crashes};
 
 fn client(world: &World) -> kube::Client {

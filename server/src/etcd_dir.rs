@@ -9,9 +9,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use taffrail_changes::complete_file::sync_dir;
 use taffrail_consensus::first_membership;
 use taffrail_store::backup::{ClusterStart, EtcdMember};
-use taffrail_changes::complete_file::sync_dir;
 
 use crate::config::{Config, InitialMember, MemberAssignment, peers};
 use crate::data_dir;

@@ -22,19 +22,21 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::health::Readiness;
-use super::object_controller::{Guarded, Managed, Scope, key_of};
+use super::object_controller::{Guarded, Scope};
 use super::own_clusters::OwnClusters;
-use super::poller::{ClusterKey, Poller};
 use super::watches::{
     all, cluster_of, labelled, managed, of_changed_cluster, of_role, of_secret, owner, owner_or_cluster, schedule_of,
     using_secret,
 };
+use crate::access::{self, AccessObject};
 use crate::args::Run;
-use crate::context::Context;
-use crate::controllers::access::{self, AccessObject};
-use crate::controllers::cluster::Error;
-use crate::controllers::schedule::summary;
-use crate::controllers::{backup, cluster, maintenance, schedule};
+use crate::cluster::status::backups;
+use crate::error::Error;
+use crate::kube::objects::Managed;
+use crate::names::{ClusterKey, key_of};
+use crate::state::context::Context;
+use crate::state::poller::Poller;
+use crate::{backup, cluster, defragmentation, schedule};
 
 /// Capacity of the queue of changed clusters, per namespace. If it is full, the poller reports the cluster again later.
 const CHANGED_MAX: usize = 256;
@@ -102,6 +104,7 @@ fn run_clusters(
         .watches(managed(), owner_or_cluster::<PersistentVolumeClaim>)
         .watches(managed(), owner_or_cluster::<Service>)
         .watches(managed(), owner_or_cluster::<PodDisruptionBudget>)
+        .watches(labelled(CAUSE), owner_or_cluster::<EtcdDefragmentation>)
         .watches(all(), using_secret(store.clone()))
         .triggered_by(changed);
     running.spawn(clusters.run(move |cluster, context| reconcile_cluster(cluster, context, known.clone())));
@@ -138,18 +141,17 @@ fn run_others(scope: &Scope, running: &mut JoinSet<()>, own: &OwnClusters, gone:
     let defragmentations = scope.controller(|_| {});
     running.spawn(defragmentations.run(own.only(
         |one: &EtcdDefragmentation| &one.spec.cluster_ref.name,
-        maintenance::defragmentation::reconcile,
+        defragmentation::reconcile,
     )));
     // Deleted users and roles trigger a reconcile as well, because it removes them from etcd.
     let mut clusters = scope
         .controller(|_| {})
-        .watches(labelled(CAUSE), owner_or_cluster::<EtcdDefragmentation>)
         .watches(all(), cluster_of::<EtcdUser>)
         .watches(all(), cluster_of::<EtcdRole>);
     clusters.is_second = true;
     running.spawn(clusters.run(own.only(
         |one: &EtcdCluster| one.metadata.name.as_deref().unwrap_or_default(),
-        maintenance::cluster::reconcile,
+        access::sweep,
     )));
 
     let roles = scope.controller::<EtcdRole>(|_| {});
@@ -183,7 +185,7 @@ fn report_deleted<K: Managed>(
 
 async fn update_summaries(context: Arc<Context>, mut deleted: mpsc::Receiver<ClusterKey>) {
     while let Some((namespace, cluster)) = deleted.recv().await {
-        if let Err(error) = summary::refresh(&context, &namespace, &cluster).await {
+        if let Err(error) = backups::refresh(&context, &namespace, &cluster).await {
             tracing::debug!(%error, namespace, cluster, "cannot update the backup summary, the next reconcile will");
         }
     }

@@ -11,7 +11,7 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use tokio::net::TcpListener;
 
-use super::metrics::Metrics;
+use crate::state::metrics::Metrics;
 
 /// Readiness: the CRDs are installed and, on the leader, all objects have been listed. Operators that wait for the
 /// Lease are ready as well.

@@ -1,19 +1,9 @@
 //! The operator's process: it waits for the CRDs, becomes the leader, runs the controllers, and shuts down in order.
 
-pub mod backoff;
-pub(crate) mod conditions;
 mod controllers;
-pub mod events;
-pub mod fleet;
 mod health;
-mod kinds;
-mod leader;
-pub mod metrics;
-pub mod object_controller;
-pub mod objects;
+mod object_controller;
 mod own_clusters;
-pub mod poller;
-pub mod refusals;
 pub mod telemetry;
 mod watches;
 
@@ -26,14 +16,15 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::args::Run;
-use crate::context::{Context, Outlets};
+use crate::kube::events::EventRecorder;
+use crate::kube::leader::{Candidate, LeaseTimings};
+use crate::kube::{backoff, kinds};
 use crate::rbac::LEASE;
-use events::EventRecorder;
+use crate::state::context::{Context, Outlets};
 use health::Readiness;
-use leader::{Candidate, LeaseTimings};
 use taffrail_etcd_client::MemberClient;
 
-pub use kinds::yaml as kinds;
+pub use crate::kube::kinds::yaml as kinds;
 
 /// Exit code after the Lease was lost, which ends the process immediately.
 const LEASE_LOST: i32 = 3;

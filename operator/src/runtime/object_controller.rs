@@ -15,34 +15,18 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::backoff::{Backoff, chance};
-use super::kinds::scoped;
-use super::poller::ClusterKey;
-use crate::context::Context;
-use crate::controllers::cluster::Error;
+use crate::error::Error;
+use crate::kube::backoff::{Backoff, chance};
+use crate::kube::kinds::scoped;
+use crate::kube::objects::Managed;
+use crate::names::{ClusterKey, key_of};
+use crate::state::context::Context;
 
 /// Changes within this time lead to one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 /// Requeue interval of an object that cannot be decoded, which renews its event. A change of the object triggers a
 /// reconcile at once.
 const INVALID_OBJECT_INTERVAL: Duration = Duration::from_secs(300);
-
-/// A kind that a controller reconciles.
-pub trait Managed:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug + Send + Sync + 'static
-{
-}
-
-impl<K> Managed for K where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-        + Clone
-        + DeserializeOwned
-        + Debug
-        + Send
-        + Sync
-        + 'static
-{
-}
 
 /// An object that cannot be decoded must not stop the watch of the others.
 pub type Guarded<K> = DeserializeGuard<K>;
@@ -185,11 +169,6 @@ async fn report_invalid<K: Managed>(context: &Context, guarded: &Guarded<K>) {
         invalid.error
     );
     context.outlets.events.warn(guarded, "Unreadable", &note).await;
-}
-
-/// Returns the namespace and the name of an object.
-pub fn key_of(object: &impl ResourceExt) -> ClusterKey {
-    (object.namespace().unwrap_or_default(), object.name_any())
 }
 
 #[cfg(test)]

@@ -10,10 +10,11 @@ use kube::runtime::controller::Action;
 use kube::runtime::reflector::{ObjectRef, Store};
 use taffrail_crds::EtcdCluster;
 
-use super::object_controller::{Guarded, Managed};
-use crate::context::Context;
-use crate::controllers::cluster::Error;
-use crate::controllers::cluster::ownership::{FOREIGN_INTERVAL, other_operator};
+use super::object_controller::Guarded;
+use crate::cluster::ownership::{FOREIGN_INTERVAL, other_operator};
+use crate::error::Error;
+use crate::kube::objects::Managed;
+use crate::state::context::Context;
 
 const UNSYNCED_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -59,7 +60,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::context::{OperatorSettings, Outlets};
+    use crate::state::context::{OperatorSettings, Outlets};
     use crate::testing::{ApiServer, FakeAuth, cluster};
 
     #[tokio::test]

@@ -14,9 +14,10 @@ use taffrail_crds::{
     SCHEDULE,
 };
 
-use super::object_controller::{Guarded, Managed, key_of};
-use super::poller::ClusterKey;
-use crate::controllers::access::AccessObject;
+use super::object_controller::Guarded;
+use crate::access::AccessObject;
+use crate::kube::objects::Managed;
+use crate::names::{ClusterKey, key_of};
 
 /// Selects all objects.
 pub fn all() -> watcher::Config {

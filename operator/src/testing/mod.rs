@@ -1,6 +1,7 @@
 //! Test doubles and objects for unit tests.
 
 mod etcd;
+pub mod space;
 
 use serde_json::json;
 use taffrail_crds::{EtcdCluster, EtcdClusterSpec};

@@ -7,7 +7,7 @@ use crate::support::{chart, repository, yaml};
 use serde_json::json;
 use serde_yaml_ng::Value;
 use taffrail_crds::EtcdCluster;
-use taffrail_operator::runtime::metrics::{BackupFigures, Metrics};
+use taffrail_operator::state::metrics::{BackupFigures, Metrics};
 
 const RUNBOOKS: &str = "docs/operations/alerts/";
 /// Prefixes of metrics of the operator and its members. `up` and metrics of Kubernetes itself are not checked.

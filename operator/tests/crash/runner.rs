@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use taffrail_operator::controllers::cluster::reconcile;
+use taffrail_operator::cluster::reconcile;
 
 use crate::expectations::members;
 use crate::mishaps::{MISHAPS, with_mishaps};

@@ -14,11 +14,10 @@ use kube::Resource;
 use kube::runtime::controller::Action;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use taffrail_crds::{ConditionType, EtcdCluster, EtcdRole, EtcdUser};
-use taffrail_operator::context::Context;
-use taffrail_operator::controllers::access;
-use taffrail_operator::controllers::maintenance;
-use taffrail_operator::controllers::{backup, schedule};
+use taffrail_crds::{EtcdCluster, EtcdRole, EtcdUser};
+use taffrail_operator::access;
+use taffrail_operator::state::context::Context;
+use taffrail_operator::{backup, defragmentation, schedule};
 
 use super::api::client;
 use super::{CrashState, FakeEtcd, FaultInjector, Summary, World};
@@ -91,17 +90,12 @@ impl OperatorInstance {
     pub async fn pass(&self, world: &World) -> bool {
         let reconcile = |cluster, context| (self.reconcile)(cluster, context);
         // For other clusters this reconciler has nothing to do.
-        let kept = |one: &EtcdCluster| {
-            let keeps_access = one.status.as_ref().is_some_and(|status| status.access.is_some());
-            one.spec.defragmentation.is_some() || one.has(ConditionType::NoSpace) || keeps_access
-        };
+        let kept = |one: &EtcdCluster| one.status.as_ref().is_some_and(|status| status.access.is_some());
         let access_role = |one, context| discard_action(access::reconcile::<EtcdRole>(one, context));
         let access_user = |one, context| discard_action(access::reconcile::<EtcdUser>(one, context));
         self.each(world, |_| true, reconcile).await
             && self
-                .each(world, kept, |one, context| {
-                    discard_action(maintenance::cluster::reconcile(one, context))
-                })
+                .each(world, kept, |one, context| discard_action(access::sweep(one, context)))
                 .await
             && self.each(world, |_| true, access_role).await
             && self.each(world, |_| true, access_user).await
@@ -109,7 +103,7 @@ impl OperatorInstance {
                 .each(
                     world,
                     |_| true,
-                    |one, context| discard_action(maintenance::defragmentation::reconcile(one, context)),
+                    |one, context| discard_action(defragmentation::reconcile(one, context)),
                 )
                 .await
             && self
@@ -178,8 +172,8 @@ fn discard_action<E: Display>(
 fn context(
     client: kube::Client,
     etcd: Arc<dyn taffrail_etcd_client::Etcd>,
-    clock: taffrail_operator::context::Clock,
-    settings: taffrail_operator::context::OperatorSettings,
+    clock: taffrail_operator::state::context::Clock,
+    settings: taffrail_operator::state::context::OperatorSettings,
 ) -> Context {
     Context {
         client,

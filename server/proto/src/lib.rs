@@ -7,6 +7,9 @@
 pub mod agreements;
 #[cfg(feature = "services")]
 pub mod codec;
+mod event_filter;
+
+pub use event_filter::EventFilter;
 
 /// Descriptions of all messages and services, as an encoded `google.protobuf.FileDescriptorSet`.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

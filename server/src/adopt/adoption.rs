@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Error, Result, anyhow, ensure};
-use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout, timeout_at};
 use taffrail_changes::{ChangeWatch, Revision, WatchError};
 use taffrail_client::RETRY_PAUSE;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout, timeout_at};
 
 use super::Clusters;
 use super::cluster::Cluster;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use futures::stream;
+use taffrail_client::{AuthenticatedChannel, EtcdClient, RETRY_PAUSE, is_temporary};
 use taffrail_proto::etcdserverpb as pb;
 use taffrail_proto::etcdserverpb::alarm_request::AlarmAction;
 use taffrail_proto::etcdserverpb::auth_client::AuthClient;
@@ -14,7 +15,6 @@ use taffrail_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use taffrail_proto::mvccpb::KeyValue;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Response, Status};
-use taffrail_client::{AuthenticatedChannel, EtcdClient, RETRY_PAUSE, is_temporary};
 
 use super::switch::{Remote, is_reserved};
 

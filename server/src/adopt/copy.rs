@@ -5,10 +5,10 @@
 
 use anyhow::{Result, bail, ensure};
 use futures::future::join_all;
-use taffrail_proto::etcdserverpb::Compare;
-use tonic::Status;
 use taffrail_changes::Revision;
 use taffrail_client::{RETRY_PAUSE, is_temporary};
+use taffrail_proto::etcdserverpb::Compare;
+use tonic::Status;
 
 use super::cluster::Cluster;
 use super::switch::Remote;

@@ -6,10 +6,9 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use clap::Args;
 use jiff::Timestamp;
+use taffrail_changes::ChangeFolder;
 use taffrail_proto::mvccpb::KeyValue;
 use taffrail_proto::mvccpb::event::EventType;
-use taffrail_changes::ChangeFolder;
-
 
 #[derive(Args)]
 pub struct History {

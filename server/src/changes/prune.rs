@@ -7,7 +7,6 @@ use anyhow::{Context, Result};
 use clap::Args;
 use taffrail_changes::ChangeFolder;
 
-
 #[derive(Args)]
 pub struct Prune {
     /// The folder with the recorded changes

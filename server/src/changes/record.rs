@@ -56,4 +56,3 @@ fn read_revision(path: &Path) -> Result<i64> {
         .parse()
         .with_context(|| format!("{} contains no revision", path.display()))
 }
-

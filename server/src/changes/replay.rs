@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use jiff::Timestamp;
+use taffrail_changes::{ChangeFile, ChangeFolder, Revision, by_revision, last_revision};
 use taffrail_proto::etcdserverpb::alarm_request::AlarmAction;
 use taffrail_proto::etcdserverpb::{
     AlarmRequest, InternalRaftRequest, LeaseGrantRequest, LeaseRevokeRequest, RequestHeader,
@@ -13,7 +14,6 @@ use taffrail_proto::etcdserverpb::{
 use taffrail_proto::taffrailpb::RecordedChanges;
 use taffrail_store::backup::{self, BackupFacts, RestoreOptions};
 use taffrail_store::{Applied, Applier, Entry, Options, Position, ROOT, Store};
-use taffrail_changes::{ChangeFile, last_revision, ChangeFolder, Revision, by_revision};
 
 use crate::commands::snapshot::write_snapshot;
 use crate::config::{ETCD_VERSION, storage_version_of};
@@ -300,8 +300,8 @@ fn is_same(revision: &Revision, applied: &Applied) -> bool {
 mod tests {
     use taffrail_proto::mvccpb::{Event, KeyValue};
 
-    use super::super::file::write_record;
     use super::*;
+    use taffrail_changes::write_record;
 
     #[test]
     fn a_clock_that_was_ahead_hides_no_later_changes() {

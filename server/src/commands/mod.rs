@@ -50,7 +50,9 @@ pub fn exists(name: &str) -> bool {
 pub fn run(words: &[String]) -> ExitCode {
     let parsed = match words.first().is_some_and(|name| ProxyCommand::has_subcommand(name)) {
         true => etcd_style::parse(words),
-        false => Ok(Command::parse_from(std::iter::once("taffrail").chain(words.iter().map(String::as_str)))),
+        false => Ok(Command::parse_from(
+            std::iter::once("taffrail").chain(words.iter().map(String::as_str)),
+        )),
     };
     match parsed {
         Ok(Command::Offline(command)) => exit_code(offline::run(command)),
@@ -58,7 +60,9 @@ pub fn run(words: &[String]) -> ExitCode {
         Ok(Command::Adopt(args)) => adopt::run(&args),
         Ok(Command::Changes(command)) => changes::run(*command),
         Ok(Command::Completion { shell }) => exit_code(completion::print(shell).map_err(Into::into)),
-        Ok(Command::ManualPages { directory }) => exit_code(completion::write_manual_pages(&directory).map_err(Into::into)),
+        Ok(Command::ManualPages { directory }) => {
+            exit_code(completion::write_manual_pages(&directory).map_err(Into::into))
+        }
         Err(code) => code,
     }
 }
@@ -78,4 +82,3 @@ fn is_closed_pipe(error: &anyhow::Error) -> bool {
     let kind = error.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
     kind == Some(std::io::ErrorKind::BrokenPipe)
 }
-

@@ -341,6 +341,11 @@ mod tests {
         let config = config(&[]).expect("valid");
         assert_eq!(config.data_dir, PathBuf::from("default.etcd"));
         assert_eq!(config.member.quota_bytes, Some(2 << 30));
+        // Tests and the simulation get the default of the type.
+        assert_eq!(
+            config.member.limits.request_bytes_max,
+            Limits::default().request_bytes_max
+        );
         assert_eq!(config.member.lease_ttl_min_s, 2);
         assert_eq!(config.member.request_timeout, Duration::from_secs(7));
         assert_eq!(config.api.storage_version, "3.7.0");

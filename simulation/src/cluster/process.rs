@@ -19,8 +19,7 @@ use hyper_util::service::TowerToHyperService;
 use taffrail_api::{Allowlist, Api, ApiConfig, Grpc, HttpConfig, Metrics, OverloadConfig};
 use taffrail_consensus::{Node, NodeConfig, NodeSettings, Peer, PeerIdentity};
 use taffrail_member::{
-    AuthConfig, AutoCompaction, CorruptionChecks, Limits, Member, MemberConfig, MembershipRules,
-    TokenConfig,
+    AuthConfig, AutoCompaction, CorruptionChecks, Limits, Member, MemberConfig, MembershipRules, TokenConfig,
 };
 use taffrail_store::Options;
 use tokio::sync::{Notify, mpsc};

@@ -57,7 +57,7 @@ const NETWORK: u64 = 4;
 impl Scenario {
     /// Runs the scenario in this process, which must end afterwards.
     pub fn run(self) -> Result<Outcome> {
-        ensure!(self.bug.is_none(), "this build has no bugs to plant: use cargo sim-bugs");
+        ensure!(self.bug.is_none(), "only cargo sim-bugs can plant a bug");
         let random = Random::new(self.seed);
         let settings = Settings::new(&mut random.split(SETTINGS));
         let root = machine::folder_in_memory();

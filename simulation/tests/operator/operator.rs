@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use taffrail_e2e::random::Random;
 use taffrail_etcd_client::{Alarm, Etcd, EtcdResult, EtcdSession, MemberClient, MemberFacts, MemberList};
-use taffrail_operator::controllers::cluster::reconcile;
+use taffrail_operator::cluster::reconcile;
 use taffrail_simulation::network::Network;
 use tokio::time::Instant;
 

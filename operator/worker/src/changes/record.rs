@@ -100,7 +100,11 @@ async fn dial(url: &str, mount_paths: &MountPaths) -> Result<Box<dyn Connection>
         return Ok(Box::new(stream));
     };
     let connector = TlsConnector::from(Arc::new(tls_config(&tls)?));
-    Ok(Box::new(connector.connect(ServerName::try_from(host.to_owned())?, stream).await?))
+    Ok(Box::new(
+        connector
+            .connect(ServerName::try_from(host.to_owned())?, stream)
+            .await?,
+    ))
 }
 
 fn tls_config(tls: &ClientTls) -> Result<ClientConfig> {

@@ -15,10 +15,10 @@ use tokio::net::TcpListener;
 use tokio::sync::SetOnce;
 use tokio::time::sleep;
 
+use super::POLL_INTERVAL;
 use crate::mount_paths::MountPaths;
 use crate::request::MemberAddress;
 use crate::{Reason, WorkFailure};
-use super::POLL_INTERVAL;
 
 const CALL_MAX: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::status::SharedStatus;
-use super::{ChangesName, stored, POLL_INTERVAL};
+use super::{ChangesName, POLL_INTERVAL, stored};
 use crate::keys::{self, Recipient};
 use crate::mount_paths::MountPaths;
 use crate::pack::{Packed, Packer, ending};

@@ -4,13 +4,13 @@ use std::pin::Pin;
 
 use futures::{Stream, StreamExt};
 use taffrail_member::Status as MemberStatus;
+use taffrail_proto::agreements::DISK_IS_FULL;
 use taffrail_proto::etcdserverpb as pb;
 use taffrail_proto::etcdserverpb::alarm_request::AlarmAction;
 use taffrail_proto::etcdserverpb::downgrade_request::DowngradeAction;
 use taffrail_proto::etcdserverpb::maintenance_server::Maintenance;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
-use taffrail_proto::agreements::DISK_IS_FULL;
 
 use super::GrpcResult;
 use crate::Api;

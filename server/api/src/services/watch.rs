@@ -9,7 +9,7 @@ use futures::{Stream, StreamExt};
 use prost::Message;
 use taffrail_member::watch::{INVALID_WATCH_ID, WatchError, WatchItem, WatchSpec, WatchStream, WatcherGuard};
 use taffrail_member::{Credentials, InvalidToken, KeyRange, LogRateLimit};
-use taffrail_proto::etcdserverpb::watch_create_request::FilterType;
+use taffrail_proto::EventFilter;
 use taffrail_proto::etcdserverpb::watch_request::RequestUnion;
 use taffrail_proto::etcdserverpb::watch_server::Watch;
 use taffrail_proto::{etcdserverpb as pb, mvccpb};
@@ -123,15 +123,12 @@ fn refusal_reason(refusal: WireError) -> &'static str {
 }
 
 fn open(stream: &WatchStream, counted: Arc<dyn Send + Sync>, create: pb::WatchCreateRequest) {
-    let filters = |kind| create.filters().any(|filter| filter == kind);
-    let (no_put, no_delete) = (filters(FilterType::Noput), filters(FilterType::Nodelete));
     stream.create(WatchSpec {
+        filter: EventFilter::of(&create),
         range: KeyRange::new(create.key, create.range_end),
         start_revision: create.start_revision,
         watch_id: create.watch_id,
         progress_notify: create.progress_notify,
-        no_put,
-        no_delete,
         prev_kv: create.prev_kv,
         fragment: create.fragment,
         guard: WatcherGuard::new(counted),

@@ -16,8 +16,8 @@ mod stream;
 use std::fmt;
 use std::sync::Arc;
 
+use taffrail_proto::EventFilter;
 use taffrail_proto::mvccpb::Event;
-use taffrail_proto::mvccpb::event::EventType;
 use taffrail_store::StoreFailure;
 
 use crate::KeyRange;
@@ -35,8 +35,7 @@ pub struct WatchSpec {
     /// The id chosen by the client; 0 lets the stream choose one.
     pub watch_id: i64,
     pub progress_notify: bool,
-    pub no_put: bool,
-    pub no_delete: bool,
+    pub filter: EventFilter,
     pub prev_kv: bool,
     pub fragment: bool,
     pub guard: WatcherGuard,
@@ -135,10 +134,7 @@ pub(super) enum WatcherPosition {
 impl Watcher {
     /// Returns whether the client's filters accept this event. The key is already known to be in range.
     pub fn wants(&self, event: &Event) -> bool {
-        match event.r#type() {
-            EventType::Put => !self.spec.no_put,
-            EventType::Delete => !self.spec.no_delete,
-        }
+        self.spec.filter.accepts(event)
     }
 
     pub fn events(&self, revision: i64, events: Vec<Arc<Event>>) -> WatchItem {

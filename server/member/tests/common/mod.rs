@@ -9,8 +9,8 @@ use std::time::Duration;
 use taffrail_consensus::{NodeConfig, NodeSettings, Peer, PeerIdentity, PlainDialer};
 use taffrail_member::watch::{WatchItem, WatchSpec, WatchStream};
 use taffrail_member::{
-    AuthConfig, AutoCompaction, Caller, CorruptionChecks, KeyRange, Limits, Member, MemberConfig,
-    MembershipRules, TokenConfig,
+    AuthConfig, AutoCompaction, Caller, CorruptionChecks, KeyRange, Limits, Member, MemberConfig, MembershipRules,
+    TokenConfig,
 };
 use taffrail_proto::etcdserverpb::{CompactionRequest, PutRequest};
 use taffrail_store::Options;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use taffrail_client::{EtcdClient, after_prefix};
 use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use taffrail_proto::etcdserverpb::watch_client::WatchClient;
 use taffrail_proto::etcdserverpb::watch_request::RequestUnion;
@@ -11,7 +12,6 @@ use taffrail_proto::etcdserverpb::{
 };
 use thiserror::Error;
 use tonic::{Status, Streaming};
-use taffrail_client::{EtcdClient, after_prefix};
 
 use super::registry::{DiscoveryRefused, Registrations, member_key, members_key, size, size_key};
 use crate::config::Discovery;
@@ -46,7 +46,11 @@ struct RegistryState {
 /// cluster is full or the token is unknown.
 pub async fn join(discovery: &Discovery, id: u64, own: &str) -> Result<String, DiscoveryError> {
     tracing::info!("Bootstrapping cluster using v3 discovery.");
-    let remote = discovery.registry.clone().client().map_err(DiscoveryError::EtcdClient)?;
+    let remote = discovery
+        .registry
+        .clone()
+        .client()
+        .map_err(DiscoveryError::EtcdClient)?;
     let token = discovery.token.clone();
     let mut registrar = Registrar {
         own_key: member_key(&token, id),

@@ -52,4 +52,3 @@ pub fn run(command: OfflineCommand) -> Result<()> {
         OfflineCommand::Snapshot(command) => snapshot::run(command),
     }
 }
-

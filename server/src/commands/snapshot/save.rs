@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use taffrail_changes::complete_file;
 use taffrail_store::View;
 use taffrail_store::backup::{BackupFacts, BackupStream};
-use taffrail_changes::complete_file;
 
 use crate::commands::offline::{ReplayedState, StoppedMember};
 use crate::config::{ETCD_VERSION, storage_version_of};

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use axum::http::{Request, Response};
 use serde::Deserialize;
+use taffrail_client::{EtcdClient, after_prefix};
 use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use taffrail_proto::etcdserverpb::{Member, MemberListRequest, MemberListResponse, RangeRequest};
 use tonic::Status;
 use tonic::body::Body;
-use taffrail_client::{EtcdClient, after_prefix};
 
 use super::relay::unary;
 

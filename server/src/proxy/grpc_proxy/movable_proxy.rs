@@ -8,9 +8,9 @@ use anyhow::Result;
 use axum::Router;
 use hyper_util::rt::TokioExecutor;
 use hyper_util::server::conn::auto::Builder;
+use taffrail_client::EtcdClient;
 use tokio::sync::{OwnedRwLockWriteGuard, watch};
 use tokio::time::{Instant, timeout};
-use taffrail_client::EtcdClient;
 
 use super::cluster::Advertised;
 use super::config;

@@ -1,12 +1,11 @@
 //! Adds a prefix to all keys that is hidden from clients (etcd client/v3/namespace).
 
 use bytes::Bytes;
+use taffrail_client::after_prefix;
 use taffrail_proto::etcdserverpb as pb;
 use taffrail_proto::etcdserverpb::request_op::Request;
 use taffrail_proto::etcdserverpb::response_op::Response;
 use taffrail_proto::mvccpb::{Event, KeyValue};
-use taffrail_client::after_prefix;
-
 
 /// Translates between the keys of clients and those of the cluster. An empty prefix changes nothing.
 #[derive(Debug, Clone, Default)]

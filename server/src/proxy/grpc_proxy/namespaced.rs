@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use axum::http::{Request, Response};
+use taffrail_client::EtcdClient;
 use taffrail_proto::etcdserverpb as pb;
 use tonic::Status;
 use tonic::body::Body;
-use taffrail_client::EtcdClient;
 
 use super::namespace::Namespace;
 use super::relay::{forward_unary, relay};

@@ -15,11 +15,11 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use taffrail_client::EtcdClient;
 use taffrail_member::metrics;
 use taffrail_proto::etcdserverpb::RangeRequest;
 use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use tonic::Code;
-use taffrail_client::EtcdClient;
 
 use super::watch::ProxyWatchHub;
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use taffrail_client::EtcdClient;
 use taffrail_proto::etcdserverpb::kv_client::KvClient;
 use taffrail_proto::etcdserverpb::lease_client::LeaseClient;
 use taffrail_proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest};
 use tonic::Status;
-use taffrail_client::EtcdClient;
 
 use super::cluster::{Advertised, host_name};
 

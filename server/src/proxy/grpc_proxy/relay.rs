@@ -10,13 +10,12 @@ use futures::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::body::Frame;
 use prost::Message;
+use taffrail_client::EtcdClient;
 use taffrail_proto::codec::FittingCodec;
 use tonic::body::Body;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
-use taffrail_client::EtcdClient;
 use tower::ServiceExt;
-
 
 /// Forwards a call to the current member. It is not retried, because only the client knows whether that is safe.
 pub async fn relay(remote: Arc<EtcdClient>, request: Request<Body>) -> Response<Body> {

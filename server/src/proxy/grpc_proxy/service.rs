@@ -9,19 +9,19 @@ use axum::http::{Request, Response};
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::body::Incoming;
+use taffrail_client::EtcdClient;
 use taffrail_proto::etcdserverpb::watch_server::WatchServer;
 use tokio::sync::{Notify, RwLock, watch};
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::{Code, Status};
-use taffrail_client::EtcdClient;
 use tower::ServiceExt;
 
-use super::{namespaced, relay};
 use super::cluster::{self, Advertised};
 use super::namespace::Namespace;
 use super::pages::{self, HttpState, ProxyMetrics};
 use super::watch::{ProxyWatchHub, WatchProxy};
+use super::{namespaced, relay};
 use crate::serve::is_grpc;
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";

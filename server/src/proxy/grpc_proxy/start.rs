@@ -9,7 +9,6 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use taffrail_client::EtcdClient;
 
 use super::args::Start;
 use super::cluster::Advertised;
@@ -17,7 +16,10 @@ use super::service::ProxyService;
 use super::{config, register};
 use crate::boot::stop_signal;
 use crate::open_files::OpenFiles;
-use crate::serve::{AcceptedConnection, AnyAuthority, ConnectionLimit, Listener, PendingConnection, SocketOptions, connection_builder, wait_until_set};
+use crate::serve::{
+    AcceptedConnection, AnyAuthority, ConnectionLimit, Listener, PendingConnection, SocketOptions, connection_builder,
+    wait_until_set,
+};
 use crate::telemetry;
 
 /// How long open calls may take when the proxy stops. Watches do not end by themselves.

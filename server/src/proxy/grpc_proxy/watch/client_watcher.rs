@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use taffrail_proto::etcdserverpb::watch_create_request::FilterType;
+use taffrail_proto::EventFilter;
 use taffrail_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use taffrail_proto::mvccpb::Event;
 use tokio::sync::{Notify, mpsc};
@@ -34,8 +34,7 @@ pub struct StreamQueue {
 pub struct WatchOptions {
     pub prev_kv: bool,
     pub progress: bool,
-    pub no_puts: bool,
-    pub no_deletes: bool,
+    pub filter: EventFilter,
 }
 
 /// Ids of the stream and the watch.
@@ -53,22 +52,11 @@ pub struct ClientWatcher {
 
 impl WatchOptions {
     pub fn of(request: &WatchCreateRequest) -> Self {
-        let without = |kind: FilterType| request.filters.contains(&(kind as i32));
         WatchOptions {
             prev_kv: request.prev_kv,
             progress: request.progress_notify,
-            no_puts: without(FilterType::Noput),
-            no_deletes: without(FilterType::Nodelete),
+            filter: EventFilter::of(request),
         }
-    }
-
-    fn is_wanted(&self, event: &Event) -> bool {
-        // 0 is a put, 1 a delete (mvccpb).
-        !(if event.r#type == 0 {
-            self.no_puts
-        } else {
-            self.no_deletes
-        })
     }
 }
 
@@ -84,7 +72,7 @@ impl ClientWatcher {
         let wanted = response
             .events
             .iter()
-            .filter(|event| revision(event) >= self.next && self.options.is_wanted(event));
+            .filter(|event| revision(event) >= self.next && self.options.filter.accepts(event));
         let events: Vec<Event> = wanted.cloned().map(|event| self.stripped(event)).collect();
         (!events.is_empty()).then(|| WatchResponse {
             events,
@@ -188,7 +176,10 @@ pub(super) mod tests {
     fn only_new_and_requested_events_are_delivered() {
         let all = changes(&[(0, 5), (1, 6), (0, 6)]);
         let no_puts = WatchOptions {
-            no_puts: true,
+            filter: EventFilter {
+                no_put: true,
+                no_delete: false,
+            },
             ..WatchOptions::default()
         };
         assert_eq!(revisions(watcher(0, WatchOptions::default()).0.events(&all)), [5, 6, 6]);

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use taffrail_client::{EtcdClient, WatchCursor};
 use taffrail_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use tokio::sync::mpsc;
 use tonic::Status;
-use taffrail_client::{EtcdClient, WatchCursor};
 
 use super::client_watcher::{ClientWatcher, StreamMessage};
 use super::shared_watch::{Delivery, ResponseOutcome, SharedWatch};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use taffrail_client::{Received, WatchCursor};
 use taffrail_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
-use taffrail_client::{Received, WatchCursor};
 
 use super::client_watcher::{ClientWatcher, ClientWatcherId, StreamMessage, StreamQueue};
 use super::target::progress;

@@ -1,0 +1,278 @@
+//! Finds the backup or running cluster that a cluster is restored from, and the pod that restores it.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use kube::api::{Api, ListParams};
+use taffrail_crds::{
+    Artifact, BACKUP_OF, BackupPhase, EtcdBackup, PointInTime, ROLL_BACK_UNTIL, Restore, RestoreObject, RestorePhase,
+    RestoreSource, RestoreStatus, SCHEDULE,
+};
+
+use super::{Observed, backup_check};
+use crate::error::Error;
+use crate::kube::owner::is_owned_by;
+use crate::problem::Problem;
+use crate::state::context::Context;
+use crate::work::needs;
+use crate::work::restore::restore_name;
+
+/// Stores the chosen backup and the restore pod in the observed state. Makes no request unless a restore is pending.
+pub async fn observe_restore(context: &Context, observed: &mut Observed) -> Result<(), Error> {
+    if needs_choice(observed) {
+        let chosen = match choose(context, observed).await? {
+            Ok(chosen) => with_required_secrets(context, observed, chosen).await,
+            problem => problem,
+        };
+        let chosen = match chosen {
+            Ok(chosen) if observed.cluster_id().is_some() => {
+                observed.backup_check = backup_check::observe(context, observed, &chosen).await?;
+                observed.backup_check.result().map(|()| chosen)
+            }
+            chosen => chosen,
+        };
+        if let (Err(problem), Some(_)) = (&chosen, observed.cluster_id()) {
+            observed.problems.push(problem.clone());
+        }
+        observed.restore_source = Some(chosen);
+    }
+    if let (Some(_), None, Some(first)) = (
+        observed.restore_status(),
+        observed.cluster_id(),
+        observed.members.first(),
+    ) {
+        let pods: Api<Pod> = Api::namespaced(context.client.clone(), &observed.names.namespace);
+        let uid = first.record.uid();
+        let of_member = |pod: &Pod| is_owned_by(&pod.metadata, uid.as_deref());
+        let pod = pods.get_opt(&restore_name(first.name())).await?;
+        observed.restore_pod = pod.filter(of_member);
+    }
+    Ok(())
+}
+
+/// Returns whether a restore or roll-back is requested for which no backup has been chosen yet, or whose last attempt
+/// failed.
+fn needs_choice(observed: &Observed) -> bool {
+    if observed.roll_back_to().is_some() {
+        return true;
+    }
+    let undecided = observed
+        .restore_status()
+        .is_none_or(|one| one.phase == RestorePhase::Failed || one.failures > 0);
+    observed.cluster_id().is_none() && undecided && declared(observed).is_some()
+}
+
+/// Returns how to restore by the spec, which matters only until the cluster has started for the first time.
+fn declared(observed: &Observed) -> Option<Restore> {
+    let is_rolled_back = |restore: &RestoreStatus| restore.roll_back;
+    if observed.roll_back_to().is_some() || observed.restore_status().is_some_and(is_rolled_back) {
+        return None;
+    }
+    observed.cluster.spec.bootstrap.as_ref()?.initial_data()
+}
+
+async fn choose(context: &Context, observed: &Observed) -> Result<Result<RestoreStatus, Problem>, Error> {
+    let how = declared(observed);
+    let how = how.as_ref();
+    let source = match (observed.roll_back_to(), how) {
+        (Some(name), _) => RestoreSource {
+            backup_name: Some(name.to_owned()),
+            ..RestoreSource::default()
+        },
+        (None, Some(restore)) => restore.source.clone(),
+        (None, None) => {
+            return Ok(Err(Problem::new(
+                "RestoreSourceMissing",
+                "no source for the restore is configured",
+            )));
+        }
+    };
+    let api: Api<EtcdBackup> = Api::namespaced(context.client.clone(), &observed.names.namespace);
+    let found = match source {
+        RestoreSource {
+            backup_name: Some(name),
+            ..
+        } => named(&api, &name).await?,
+        RestoreSource {
+            schedule_name: Some(schedule),
+            ..
+        } => newest(&api, &schedule, how.and_then(|restore| restore.until.as_ref())).await?,
+        RestoreSource {
+            object: None,
+            cluster: None,
+            ..
+        } => Err(Problem::new(
+            "RestoreSourceMissing",
+            "spec.bootstrap.restore.source is empty: set backupName, scheduleName, object or cluster",
+        )),
+        RestoreSource { object, cluster, .. } => {
+            let chosen = chosen(observed, how);
+            return Ok(Ok(RestoreStatus {
+                object,
+                cluster,
+                ..chosen
+            }));
+        }
+    };
+    let found = found.and_then(|backup| of_this_cluster(observed, backup));
+    let chosen = found.map(|backup| of_backup(observed, how, &backup));
+    Ok(match observed.roll_back_to() {
+        Some(_) => chosen.and_then(|chosen| with_point_in_time(observed, chosen)),
+        None => chosen,
+    })
+}
+
+/// `until` in the spec is for the bootstrap. A roll-back has an annotation instead.
+fn with_point_in_time(observed: &Observed, chosen: RestoreStatus) -> Result<RestoreStatus, Problem> {
+    let until = observed.cluster.annotations().get(ROLL_BACK_UNTIL);
+    let until = until.map(|text| {
+        let invalid = |why| {
+            Problem::new(
+                "InvalidPointInTime",
+                format!("the annotation {ROLL_BACK_UNTIL}={text} {why}"),
+            )
+        };
+        text.parse().map_err(invalid)
+    });
+    Ok(RestoreStatus {
+        until: until.transpose()?,
+        ..chosen
+    })
+}
+
+/// Refuses to roll a running cluster back to another cluster's backup, unless an annotation confirms it.
+fn of_this_cluster(observed: &Observed, backup: EtcdBackup) -> Result<EtcdBackup, Problem> {
+    let of = backup.spec.cluster_ref.name.clone();
+    let is_meant = of == observed.names.cluster || observed.cluster.annotations().get(BACKUP_OF) == Some(&of);
+    if observed.roll_back_to().is_none() || is_meant {
+        return Ok(backup);
+    }
+    let message = format!(
+        "the EtcdBackup {} belongs to the cluster {of}. To use it nevertheless, also set the annotation \
+        {BACKUP_OF}={of}",
+        backup.name_any()
+    );
+    Err(Problem::new("BackupOfOtherCluster", message))
+}
+
+/// Checks that the Secrets for the restore exist. Otherwise the pod would wait for them without a message in the
+/// status.
+async fn with_required_secrets(
+    context: &Context,
+    observed: &Observed,
+    chosen: RestoreStatus,
+) -> Result<RestoreStatus, Problem> {
+    let needs = match (&chosen.object, &chosen.cluster) {
+        (Some(object), _) => needs::of_target(&object.target, object.identity_secret()),
+        (None, Some(cluster)) => needs::of_running_cluster(cluster),
+        (None, None) => Vec::new(),
+    };
+    match needs::missing(&context.client, &observed.names.namespace, &needs).await {
+        Ok(Some(problem)) => Err(problem),
+        // If the check fails, the pod will report what is missing.
+        Ok(None) | Err(_) => Ok(chosen),
+    }
+}
+
+async fn named(api: &Api<EtcdBackup>, name: &str) -> Result<Result<EtcdBackup, Problem>, Error> {
+    Ok(match api.get_opt(name).await? {
+        Some(backup) => usable(backup),
+        None => {
+            let message = format!(
+                "the EtcdBackup {name} does not exist in this namespace: name an existing one, or the stored object in \
+                source.object"
+            );
+            Err(Problem::new("BackupMissing", message))
+        }
+    })
+}
+
+/// Accepts a backup that is stored and was not found to be bad.
+fn usable(backup: EtcdBackup) -> Result<EtcdBackup, Problem> {
+    let name = backup.name_any();
+    let status = backup.status.clone().unwrap_or_default();
+    let (reason, what) = match status.phase {
+        BackupPhase::Succeeded | BackupPhase::Verifying if status.artifact.is_some() => return Ok(backup),
+        BackupPhase::Unusable => ("BackupUnusable", "failed its verification"),
+        BackupPhase::Failed => ("BackupFailed", "has failed"),
+        BackupPhase::Expired => (
+            "BackupExpired",
+            "was deleted from the object store by its schedule's retention",
+        ),
+        _ => ("BackupPending", "is not complete yet"),
+    };
+    Err(Problem::new(reason, format!("the EtcdBackup {name} {what}")))
+}
+
+fn artifact(backup: &EtcdBackup) -> Option<&Artifact> {
+    backup.status.as_ref()?.artifact.as_ref()
+}
+
+/// Returns the newest backup, or the newest one from before a point in time.
+async fn newest(
+    api: &Api<EtcdBackup>,
+    schedule: &str,
+    until: Option<&PointInTime>,
+) -> Result<Result<EtcdBackup, Problem>, Error> {
+    let of_schedule = ListParams::default().labels(&format!("{SCHEDULE}={schedule}"));
+    let good = api
+        .list(&of_schedule)
+        .await?
+        .items
+        .into_iter()
+        .filter_map(|one| usable(one).ok())
+        .filter(|one| until.is_none_or(|until| artifact(one).is_some_and(|artifact| artifact.is_before(until))));
+    let newest = good.max_by_key(|one| artifact(one).map(|artifact| artifact.taken_at.clone()));
+    let none = || {
+        let before = if until.is_some() {
+            " from before the wanted point in time"
+        } else {
+            ""
+        };
+        let message = format!("the EtcdBackupSchedule {schedule} has no usable EtcdBackup{before} in this namespace");
+        Problem::new("BackupMissing", message)
+    };
+    Ok(newest.ok_or_else(none))
+}
+
+fn of_backup(observed: &Observed, how: Option<&Restore>, backup: &EtcdBackup) -> RestoreStatus {
+    let artifact = backup.status.as_ref().and_then(|status| status.artifact.clone());
+    let object = RestoreObject {
+        target: backup.spec.target.clone(),
+        key: artifact
+            .as_ref()
+            .map(|artifact| artifact.key.clone())
+            .unwrap_or_default(),
+        encryption: backup.spec.encryption.clone(),
+    };
+    let chosen = chosen(observed, how);
+    RestoreStatus {
+        object: Some(object),
+        backup_name: Some(backup.name_any()),
+        artifact,
+        pod: how.map_or_else(|| backup.spec.pod.clone(), |how| how.pod.clone()),
+        ..chosen
+    }
+}
+
+/// Returns the status of a restore that begins now, without its source.
+fn chosen(observed: &Observed, how: Option<&Restore>) -> RestoreStatus {
+    RestoreStatus {
+        phase: RestorePhase::Restoring,
+        object: None,
+        cluster: None,
+        backup_name: None,
+        artifact: None,
+        until: how.and_then(|how| how.until.clone()),
+        bump_revision: how.map_or(taffrail_crds::DEFAULT_BUMP, |how| how.bump_revision),
+        mark_compacted: how.is_none_or(|how| how.mark_compacted),
+        pod: how.map(|how| how.pod.clone()).unwrap_or_default(),
+        roll_back: observed.roll_back_to().is_some(),
+        failures: 0,
+        failed_generation: None,
+        reason: None,
+        message: None,
+        started_at: observed.now.to_string(),
+        failed_at: None,
+        finished_at: None,
+    }
+}

@@ -1,0 +1,215 @@
+//! Replaces members that do not recover by themselves.
+
+use kube::ResourceExt;
+use taffrail_crds::{Leaving, LeavingReason, REPLACE};
+
+use super::quorum::{VoterHealth, quorum};
+use super::roll::is_outdated;
+use super::{Phase, Plan, Step};
+use crate::cluster::desired::DesiredState;
+use crate::cluster::evidence::Evidence;
+use crate::cluster::observe::{Observed, ObservedMember};
+use crate::kube::pods;
+use taffrail_etcd_client::{Alarm, AlarmKind, DataHash, MemberList};
+
+/// Replaces a member with corrupt data at once. Its alarm is cleared after the member is gone.
+pub fn corrupt_alarms(observed: &Observed, _: &DesiredState) -> Option<Plan> {
+    let member_list = observed.member_list.as_ref().ok()?;
+    let alarm = observed.alarms.iter().find(|alarm| alarm.kind == AlarmKind::Corrupt)?;
+    if alarm.is_of_adoption() {
+        let why = "another cluster has taken over the clients with `taffrail adopt`, so this one refuses writes. Delete it \
+            once nothing uses it. To use this cluster again instead of the other one, run: etcdctl alarm disarm";
+        return Some(Plan::blocked(Phase::Degraded, why));
+    }
+    if alarm.is_unattributed() {
+        return Some(unattributed(observed, member_list, *alarm));
+    }
+    if member_list.members.iter().all(|one| one.id != alarm.member_id) {
+        return Some(Plan::new(
+            Phase::Repairing,
+            Step::DisarmAlarm(*alarm),
+            "clearing the corruption alarm, because the corrupt member was removed",
+        ));
+    }
+    let member = observed.by_id(alarm.member_id)?;
+    let message = "etcd found that its data differ from the other members'";
+    remove_if_safe(observed, member_list, member, LeavingReason::Corrupt, message).or_else(|| {
+        let why = format!(
+            "{} is corrupt, but cannot be replaced until more of the other members are healthy",
+            member.name()
+        );
+        Some(Plan::blocked(Phase::Repairing, why))
+    })
+}
+
+/// Handles an alarm that does not name the corrupt member: the data of the majority are right, or a person decides.
+fn unattributed(observed: &Observed, member_list: &MemberList, alarm: Alarm) -> Plan {
+    let marked = observed.members.iter().find(|member| member.wants_replacement());
+    let members_with_other_data = || members_with_other_data(observed, member_list);
+    let wrong = marked.or_else(|| observed.by_id(*members_with_other_data()?.first()?));
+    if let Some(wrong) = wrong {
+        let message = "its data differ from the other members'";
+        let why = || {
+            format!(
+                "{} is corrupt, but cannot be replaced until more of the other members are healthy",
+                wrong.name()
+            )
+        };
+        return remove_if_safe(observed, member_list, wrong, LeavingReason::Corrupt, message)
+            .unwrap_or_else(|| Plan::blocked(Phase::Repairing, why()));
+    }
+    if members_with_other_data().is_some() {
+        let why = "clearing the corruption alarm, because all members have the same data again";
+        return Plan::new(Phase::Repairing, Step::DisarmAlarm(alarm), why);
+    }
+    let why = "etcd found that data differ between members, but not which member is wrong. Members refuse \
+        writes until you decide. Compare the members with `etcdctl endpoint hashkv --cluster`, then replace the wrong one: kubectl \
+        annotate etcdmember NAME etcd.taffrail.dev/replace=corrupt";
+    Plan::blocked(Phase::Repairing, why)
+}
+
+/// Returns the voters whose data differ from the majority's. None if a hash is missing or there is no majority.
+fn members_with_other_data(observed: &Observed, member_list: &MemberList) -> Option<Vec<u64>> {
+    let voters = member_list.members.iter().filter(|one| !one.is_learner);
+    let hashes: Option<Vec<_>> = voters
+        .map(|one| Some((one.id, *observed.data_hashes.get(&one.id)?)))
+        .collect();
+    let hashes = hashes?;
+    let have = |hash: DataHash| hashes.iter().filter(|(_, other)| *other == hash).count();
+    let (_, right) = hashes.iter().find(|(_, hash)| have(*hash) >= quorum(hashes.len()))?;
+    let comparable = hashes
+        .iter()
+        .all(|(_, hash)| hash.compact_revision == right.compact_revision);
+    let wrong = hashes.iter().filter(|(_, hash)| hash != right).map(|(id, _)| *id);
+    comparable.then(|| wrong.collect())
+}
+
+/// Replaces failed members, one at a time, and only if a quorum is left without them.
+pub fn replace_failed(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
+    let member_list = observed.member_list.as_ref().ok()?;
+    let staying = || observed.members.iter().filter(|member| !member.is_leaving());
+    staying().find_map(|member| {
+        let (reason, message) = why_replace(observed, desired, member_list, member)?;
+        remove_if_safe(observed, member_list, member, reason, &message)
+    })
+}
+
+fn why_replace(
+    observed: &Observed,
+    desired: &DesiredState,
+    member_list: &MemberList,
+    member: &ObservedMember,
+) -> Option<(LeavingReason, String)> {
+    let listed = member_list.find(&member.record.spec.peer_url);
+    if member.record.spec.member_id.is_some() && listed.is_none() {
+        return Some((
+            LeavingReason::Stuck,
+            "it was removed from etcd's member list by something other than the operator".into(),
+        ));
+    }
+    if !member.has_its_data() {
+        return Some((LeavingReason::DataLost, "its volume claim has been deleted".into()));
+    }
+    let evidence = Evidence::of(observed, member);
+    if evidence.is_in_use() {
+        return None;
+    }
+    if evidence.keeps_crashing() && runs_elsewhere(observed, desired, member) {
+        return Some((
+            LeavingReason::DataLost,
+            "it keeps crashing while other members run with the same configuration".into(),
+        ));
+    }
+    let timeout = i64::from(observed.cluster.spec.repair.replace_after_seconds);
+    let learner = listed.is_some_and(|one| one.is_learner);
+    let reason = if learner {
+        LeavingReason::Stuck
+    } else {
+        LeavingReason::Lost
+    };
+    // Without a healthy member of the same configuration, that configuration may be the cause, and another volume would
+    // be lost for nothing.
+    let is_member_at_fault = !is_outdated(desired, member)
+        && !member.pod.as_ref().is_some_and(pods::waits_for_pull)
+        && (desired.is_proven(&member.record) || runs_elsewhere(observed, desired, member));
+    let message = || format!("it has been unhealthy for {} s", evidence.failing_seconds);
+    (is_member_at_fault && evidence.has_failed_for(timeout, learner)).then(|| (reason, message()))
+}
+
+/// Returns whether another member is healthy with the same configuration. Then the crashes come from the member's data.
+fn runs_elsewhere(observed: &Observed, desired: &DesiredState, member: &ObservedMember) -> bool {
+    let Some(pod) = &member.pod else { return false };
+    let runs_the_same = |other: &ObservedMember| {
+        other.name() != member.name()
+            && other.is_healthy()
+            && other
+                .pod
+                .as_ref()
+                .is_some_and(|running| pods::hash_of(running) == pods::hash_of(pod))
+    };
+    !is_outdated(desired, member) && observed.members.iter().any(runs_the_same)
+}
+
+fn remove_if_safe(
+    observed: &Observed,
+    member_list: &MemberList,
+    member: &ObservedMember,
+    reason: LeavingReason,
+    message: &str,
+) -> Option<Plan> {
+    let is_voter = member_list
+        .find(&member.record.spec.peer_url)
+        .is_some_and(|one| !one.is_learner);
+    if is_voter && !VoterHealth::of(observed, member_list).survives_removal(member.is_healthy()) {
+        return None;
+    }
+    Some(start_removal(Phase::Repairing, member, reason, message))
+}
+
+/// Stores the decision to remove a member before etcd removes it.
+pub fn start_removal(phase: Phase, member: &ObservedMember, reason: LeavingReason, message: &str) -> Plan {
+    let leaving = Leaving {
+        reason,
+        message: message.into(),
+    };
+    let why = format!("removing {}: {message}", member.name());
+    let step = Step::StartMemberRemoval {
+        member: member.name().to_owned(),
+        leaving,
+    };
+    Plan::new(phase, step, why)
+}
+
+/// Removes members from etcd's list that have no EtcdMember: somebody added them by hand, or their EtcdMember and
+/// volume were deleted.
+pub fn remove_unknown(observed: &Observed, _: &DesiredState) -> Option<Plan> {
+    let member_list = observed.member_list.as_ref().ok()?;
+    let unknown = member_list.members.iter().find(|one| {
+        let known = |member: &ObservedMember| one.peer_urls.contains(&member.record.spec.peer_url);
+        !observed.members.iter().any(known)
+    })?;
+    if !unknown.is_learner && !VoterHealth::of(observed, member_list).survives_removal(false) {
+        let why = format!(
+            "the member {:x} in etcd's member list has no EtcdMember, but cannot be removed until more members are \
+            healthy",
+            unknown.id
+        );
+        return Some(Plan::blocked(Phase::Repairing, why));
+    }
+    let step = Step::RemoveMember {
+        id: unknown.id,
+        member: unknown.name.clone(),
+    };
+    let why = format!(
+        "removing {:x} ({}) from etcd's member list, because it has no EtcdMember",
+        unknown.id, unknown.name
+    );
+    Some(Plan::new(Phase::Repairing, step, why))
+}
+
+impl ObservedMember {
+    /// Returns whether somebody requested a replacement by annotation.
+    pub fn wants_replacement(&self) -> bool {
+        self.record.annotations().contains_key(REPLACE)
+    }
+}

@@ -1,0 +1,96 @@
+//! Adds and removes members to match `spec.replicas`, and replaces members that cannot be changed in place.
+
+use taffrail_crds::LeavingReason;
+
+use super::quorum::VoterHealth;
+use super::repair::start_removal;
+use super::{Phase, Plan, Step};
+use crate::cluster::desired::DesiredState;
+use crate::cluster::observe::{Observed, ObservedMember};
+
+pub fn scale(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
+    let member_list = observed.member_list.as_ref().ok()?;
+    let health = VoterHealth::of(observed, member_list);
+    let existing = observed.members.len();
+    if existing > desired.replicas {
+        return remove_one(observed, desired, health);
+    }
+    let replaced = observed.members.iter().find(|member| must_be_replaced(desired, member));
+    if existing == desired.replicas && replaced.is_none() {
+        return None;
+    }
+    if !health.all() && existing == desired.replicas {
+        return Some(Plan::wait(
+            Phase::Updating,
+            "a member will be replaced once all members are healthy",
+        ));
+    }
+    let why = match replaced {
+        Some(member) if existing == desired.replicas => format!("creating a new member to replace {}", member.name()),
+        _ => format!("adding a member: {existing} of {} exist", desired.replicas),
+    };
+    let step = Step::CreateMember {
+        serial: observed.next_serial(),
+        seed: false,
+    };
+    Some(Plan::new(Phase::Scaling, step, why))
+}
+
+fn is_voter(member: &ObservedMember) -> bool {
+    member
+        .facts
+        .as_ref()
+        .map_or(!member.was_learner(), |facts| !facts.is_learner)
+}
+
+/// Returns whether the member needs a replacement, because a restart cannot change its storage class, TLS between peers
+/// or a deleted volume claim, or because somebody requested one.
+pub fn must_be_replaced(desired: &DesiredState, member: &ObservedMember) -> bool {
+    member.wants_replacement()
+        || member.is_losing_its_volume()
+        || (desired.class_name.is_some() && member.record.spec.class_name != desired.class_name)
+        || !member.record.spec.peer_url.starts_with(desired.peer_scheme_prefix())
+}
+
+/// Removes a member. One that is being replaced is removed only after all others are healthy: its replacement may still
+/// be starting, and must not be removed as an unhealthy member.
+fn remove_one(observed: &Observed, desired: &DesiredState, health: VoterHealth) -> Option<Plan> {
+    let staying = || observed.members.iter().filter(|member| !member.is_leaving());
+    let (old, new): (Vec<_>, Vec<_>) = staying().partition(|member| must_be_replaced(desired, member));
+    if let Some(starting) = new.iter().find(|member| !old.is_empty() && !member.is_healthy()) {
+        let why = starting.why_unhealthy().unwrap_or_default();
+        let why = format!(
+            "waiting for the new member {} to become healthy: {why}",
+            starting.name()
+        );
+        return Some(Plan::wait(Phase::Updating, why));
+    }
+    let (candidates, reason, message) = match old.is_empty() {
+        true => (new, LeavingReason::ScaleIn, "spec.replicas was lowered"),
+        false => (old, LeavingReason::Replaced, "a new member has replaced it"),
+    };
+    let victim = victim(candidates)?;
+    let survives = !is_voter(victim) || health.survives_removal(victim.is_healthy());
+    Some(match survives {
+        true => start_removal(Phase::Scaling, victim, reason, message),
+        false => Plan::wait(
+            Phase::Scaling,
+            format!(
+                "{} cannot be removed until more of the other members are healthy",
+                victim.name()
+            ),
+        ),
+    })
+}
+
+/// Chooses unhealthy members first, then learners, then followers, and the newest among equals.
+fn victim(candidates: Vec<&ObservedMember>) -> Option<&ObservedMember> {
+    candidates.into_iter().min_by_key(|member| {
+        (
+            member.is_healthy(),
+            is_voter(member),
+            member.is_leader(),
+            std::cmp::Reverse(member.record.spec.serial),
+        )
+    })
+}

@@ -1,0 +1,119 @@
+//! The only file that writes the status of EtcdClusters and EtcdMembers.
+
+use kube::ResourceExt;
+use kube::api::{Api, Patch, PatchParams};
+use serde_json::json;
+use taffrail_crds::{EtcdCluster, EtcdClusterStatus, EtcdMember, EtcdMemberStatus};
+
+use super::role;
+use crate::cluster::observe::{Observed, ObservedMember};
+use crate::error::Error;
+use crate::kube::objects::write_status;
+use crate::kube::pods;
+use crate::state::context::Context;
+
+/// Changes the status, and returns the updated object. Fails with a conflict if the cluster has changed since it was read.
+pub async fn change(
+    context: &Context,
+    cluster: &EtcdCluster,
+    change: impl FnOnce(&mut EtcdClusterStatus),
+) -> Result<EtcdCluster, Error> {
+    let mut status = cluster.status.clone().unwrap_or_default();
+    change(&mut status);
+    Ok(write_status(&context.client, cluster, cluster.status.as_ref(), &status).await?)
+}
+
+/// Writes the status if it changed, and returns the updated object. After a conflict, the next reconcile computes it
+/// again.
+pub async fn write(
+    context: &Context,
+    observed: &Observed,
+    status: &EtcdClusterStatus,
+) -> Result<Option<EtcdCluster>, Error> {
+    for member in &observed.members {
+        write_member(context, observed, member).await?;
+    }
+    let before = observed.cluster.status.as_ref();
+    if before.is_some_and(|before| is_equivalent(before, status)) {
+        return Ok(None);
+    }
+    let written = change(context, &observed.cluster, |all| all.clone_from(status)).await?;
+    Ok(Some(written))
+}
+
+/// Compares without database sizes and raft indexes: they change all the time and are not worth a write on their own.
+fn is_equivalent(before: &EtcdClusterStatus, now: &EtcdClusterStatus) -> bool {
+    let plain = |status: &EtcdClusterStatus| {
+        let mut status = status.clone();
+        for member in &mut status.members {
+            (member.db_size_bytes, member.raft_index) = (None, None);
+        }
+        status
+    };
+    plain(before) == plain(now)
+}
+
+/// Returns since when the member has failed to become healthy. Time does not count while no pod could be created, or
+/// while the cluster is paused or hibernated.
+fn failing_since(observed: &Observed, member: &ObservedMember, before: &EtcdMemberStatus) -> Option<String> {
+    let was_promoted = before.role.as_deref() == Some("learner") && role(member).is_some_and(|role| role != "learner");
+    let is_left_alone = observed.cluster.spec.paused || observed.cluster.spec.replicas == 0;
+    if member.is_healthy() || was_promoted || is_left_alone {
+        return None;
+    }
+    let since = before.failing_since.clone();
+    match &member.pod {
+        Some(_) => since.or_else(|| Some(observed.now.to_string())),
+        // Between the deletion of a pod and the creation of the next, one reconcile sees no pod.
+        None => since.filter(|_| before.reason != member.why_unhealthy()),
+    }
+}
+
+async fn write_member(context: &Context, observed: &Observed, member: &ObservedMember) -> Result<(), Error> {
+    let before = member.record.status.clone().unwrap_or_default();
+    let healthy = member.is_healthy();
+    let now = EtcdMemberStatus {
+        role: role(member).or_else(|| before.role.clone()),
+        healthy,
+        reason: member.why_unhealthy(),
+        version: member
+            .version()
+            .map(|version| version.to_string())
+            .or_else(|| before.version.clone()),
+        db_size_bytes: before.db_size_bytes,
+        unhealthy_since: match healthy || observed.cluster.spec.replicas == 0 {
+            true => None,
+            false => before
+                .unhealthy_since
+                .clone()
+                .or_else(|| Some(observed.now.to_string())),
+        },
+        failing_since: failing_since(observed, member, &before),
+        first_healthy: before
+            .first_healthy
+            .clone()
+            .or_else(|| healthy.then(|| observed.now.to_string())),
+        restarts_when_healthy: match healthy {
+            true => member.pod.as_ref().map_or(0, pods::restarts),
+            false => before.restarts_when_healthy,
+        },
+        conditions: Vec::new(),
+    };
+    if now == before {
+        return Ok(());
+    }
+    let api: Api<EtcdMember> = Api::namespaced(context.client.clone(), &observed.names.namespace);
+    let size = member.facts.as_ref().ok().map(|facts| facts.db_size_bytes);
+    let patch = json!({"status": {
+        "role": now.role, "healthy": now.healthy, "reason": now.reason, "version": now.version,
+        "unhealthySince": now.unhealthy_since, "failingSince": now.failing_since, "firstHealthy": now.first_healthy,
+        "restartsWhenHealthy": now.restarts_when_healthy, "dbSizeBytes": size,
+    }});
+    match api
+        .patch_status(&member.record.name_any(), &PatchParams::default(), &Patch::Merge(patch))
+        .await
+    {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+        other => Ok(other.map(drop)?),
+    }
+}

@@ -1,0 +1,58 @@
+//! Builds the Jobs that prune old backups of a schedule. Pure.
+
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::LocalObjectReference;
+use kube::ResourceExt;
+use taffrail_crds::{BackupRetention, EtcdBackup, EtcdBackupSchedule};
+use taffrail_worker::request::{Prune, Request};
+
+use super::job::{JobKind, JobLimits, job, name};
+use super::pod::{STALL_SECONDS, spec, tool, volumes};
+
+/// Annotation of a prune Job: UID of the EtcdBackup after which it runs.
+pub const AFTER: &str = "etcd.taffrail.dev/after";
+
+/// Inputs for a prune Job. There is one Job per successful backup.
+pub struct Pruning<'a> {
+    pub schedule: &'a EtcdBackupSchedule,
+    pub retention: &'a BackupRetention,
+    pub cluster_uid: String,
+    pub keep: Vec<String>,
+    pub unusable: Vec<String>,
+    pub pull_secrets: Vec<LocalObjectReference>,
+    /// The EtcdBackup that has succeeded.
+    pub after: &'a EtcdBackup,
+}
+
+impl Pruning<'_> {
+    pub fn job(self, image: &str) -> Job {
+        let (schedule, template) = (self.schedule, &self.schedule.spec.template);
+        let after = self.after.uid().unwrap_or_default();
+        let request = Request::Prune(Box::new(Prune {
+            target: template.target.clone(),
+            retention: self.retention.clone(),
+            schedule: format!("{}/{}", schedule.namespace().unwrap_or_default(), schedule.name_any()),
+            cluster_uid: self.cluster_uid,
+            keep: self.keep,
+            unusable: self.unusable,
+            stall_seconds: STALL_SECONDS,
+        }));
+        let (all, mounts) = volumes(Some(&template.target), None, None, None);
+        let container = tool("prune", image, &request, &template.pod, mounts);
+        let pod = spec(&template.pod, &self.pull_secrets, vec![container], all);
+        let limits = JobLimits {
+            retries: template.retries,
+            deadline_seconds: template.deadline_seconds,
+        };
+        let name = name(&self.after.name_any(), &after, JobKind::Prune, 1);
+        let made = self
+            .after
+            .creation_timestamp()
+            .map_or(0, |time| time.0.as_second().div_euclid(60));
+        let round = u32::try_from(made).unwrap_or(1);
+        let mut made = job(schedule, JobKind::Prune, round, name, limits, &template.pod, pod);
+        let annotations = made.metadata.annotations.get_or_insert_default();
+        annotations.insert(AFTER.into(), after);
+        made
+    }
+}
