@@ -23,6 +23,11 @@ fn restored(mut object: Value) -> Value {
     object.as_object_mut().unwrap().remove("status");
     match object["kind"].as_str() {
         Some("Pod") => object["spec"]["nodeName"] = Value::Null,
+        // With this annotation, a claim is lost if its volume does not name its UID.
+        Some("PersistentVolumeClaim") => {
+            let annotations = object["metadata"]["annotations"].as_object_mut().unwrap();
+            annotations.remove("pv.kubernetes.io/bind-completed");
+        }
         Some("Service") => {
             object["spec"]["clusterIPs"] = Value::Null;
             if object["spec"]["clusterIP"] != "None" {
@@ -54,7 +59,7 @@ async fn set_reclaim_policy(cluster: &Cluster, claims: &[Value], policy: &str) {
     }
 }
 
-/// Makes released volumes available for new claims.
+/// Makes released volumes available for new claims of the same name. Without the name, a claim of another test could take one.
 async fn free_volumes(cluster: &Cluster, claims: &[Value]) {
     let volumes: Api<PersistentVolume> = Api::all(cluster.namespace.kubernetes.client.clone());
     for claim in claims {
@@ -63,7 +68,8 @@ async fn free_volumes(cluster: &Cluster, claims: &[Value]) {
             (phase.as_deref() == Some("Released")).then_some(())
         })
         .await;
-        patch_volume(cluster, claim, json!({"claimRef": null})).await;
+        let reserved = json!({"claimRef": {"uid": null, "resourceVersion": null}});
+        patch_volume(cluster, claim, reserved).await;
     }
 }
 
