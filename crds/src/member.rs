@@ -123,10 +123,13 @@ pub struct EtcdMemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy_since: Option<String>,
     /// Since when the member has had a pod but has not been healthy (RFC 3339). `repair.replaceAfterSeconds` counts from
-    /// this time. It starts again after a pause of the cluster, after the pod could not be created, and when the member
-    /// becomes a voter.
+    /// this time. It starts again after a pause of the cluster, after the pod could not be created, with a pod of another
+    /// configuration, and when the member becomes a voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_since: Option<String>,
+    /// The hash of the configuration with which the member has been failing since `failingSince`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failing_pod_hash: Option<String>,
     /// When the member became healthy for the first time (RFC 3339).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_healthy: Option<String>,

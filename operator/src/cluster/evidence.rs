@@ -70,11 +70,22 @@ impl Evidence {
     }
 }
 
+impl ObservedMember {
+    /// Returns the recorded beginning of its failure, unless its pod has another configuration now. That may be the
+    /// remedy, so it gets the whole time to start.
+    pub fn failing_since(&self) -> Option<&str> {
+        let status = self.record.status.as_ref()?;
+        match (&self.pod, &status.failing_pod_hash) {
+            (Some(pod), Some(hash)) if pods::hash_of(pod) != hash => None,
+            _ => status.failing_since.as_deref(),
+        }
+    }
+}
+
 /// Returns how long the member has been failing. The time before this operator started does not count, because nothing
 /// could have repaired the member then.
 fn failing_seconds(observed: &Observed, member: &ObservedMember) -> i64 {
-    let status = member.record.status.as_ref();
-    let since = status.and_then(|status| status.failing_since.as_ref()?.parse::<Timestamp>().ok());
+    let since = member.failing_since().and_then(|since| since.parse::<Timestamp>().ok());
     since.map_or(0, |since| {
         (observed.now.as_second() - since.max(observed.watched_since).as_second()).max(0)
     })

@@ -168,11 +168,15 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              failingPodHash:
+                description: The hash of the configuration with which the member has been failing since `failingSince`.
+                nullable: true
+                type: string
               failingSince:
                 description: |-
                   Since when the member has had a pod but has not been healthy (RFC 3339). `repair.replaceAfterSeconds` counts from
-                  this time. It starts again after a pause of the cluster, after the pod could not be created, and when the member
-                  becomes a voter.
+                  this time. It starts again after a pause of the cluster, after the pod could not be created, with a pod of another
+                  configuration, and when the member becomes a voter.
                 nullable: true
                 type: string
               firstHealthy:

@@ -61,7 +61,7 @@ fn failing_since(observed: &Observed, member: &ObservedMember, before: &EtcdMemb
     if member.is_healthy() || was_promoted || is_left_alone {
         return None;
     }
-    let since = before.failing_since.clone();
+    let since = member.failing_since().map(str::to_owned);
     match &member.pod {
         Some(_) => since.or_else(|| Some(observed.now.to_string())),
         // Between the deletion of a pod and the creation of the next, one reconcile sees no pod.
@@ -72,6 +72,8 @@ fn failing_since(observed: &Observed, member: &ObservedMember, before: &EtcdMemb
 async fn write_member(context: &Context, observed: &Observed, member: &ObservedMember) -> Result<(), Error> {
     let before = member.record.status.clone().unwrap_or_default();
     let healthy = member.is_healthy();
+    let failing_since = failing_since(observed, member, &before);
+    let pod_hash = member.pod.as_ref().map(|pod| pods::hash_of(pod).to_owned());
     let now = EtcdMemberStatus {
         role: role(member).or_else(|| before.role.clone()),
         healthy,
@@ -88,7 +90,10 @@ async fn write_member(context: &Context, observed: &Observed, member: &ObservedM
                 .clone()
                 .or_else(|| Some(observed.now.to_string())),
         },
-        failing_since: failing_since(observed, member, &before),
+        failing_pod_hash: pod_hash
+            .or_else(|| before.failing_pod_hash.clone())
+            .filter(|_| failing_since.is_some()),
+        failing_since,
         first_healthy: before
             .first_healthy
             .clone()
@@ -107,7 +112,7 @@ async fn write_member(context: &Context, observed: &Observed, member: &ObservedM
     let patch = json!({"status": {
         "role": now.role, "healthy": now.healthy, "reason": now.reason, "version": now.version,
         "unhealthySince": now.unhealthy_since, "failingSince": now.failing_since, "firstHealthy": now.first_healthy,
-        "restartsWhenHealthy": now.restarts_when_healthy, "dbSizeBytes": size,
+        "failingPodHash": now.failing_pod_hash, "restartsWhenHealthy": now.restarts_when_healthy, "dbSizeBytes": size,
     }});
     match api
         .patch_status(&member.record.name_any(), &PatchParams::default(), &Patch::Merge(patch))
