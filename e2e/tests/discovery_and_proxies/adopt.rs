@@ -195,6 +195,10 @@ async fn many_changes_are_copied_together_while_leases_live() {
         puts.await;
         let before = new.status().await.raft_index;
         let adopt = adopt(&old.address(), &new.address(), &["--switch"]);
+        for goal in (0..=CHANGES as i64).step_by(1000) {
+            let has_reached = async || revision(&new.status().await.header) >= goal;
+            wait::until("the copy advances", has_reached).await;
+        }
         adopt.exit().await.success();
         new.status().await.raft_index - before
     };
