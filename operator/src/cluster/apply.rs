@@ -102,6 +102,7 @@ impl StepExecutor<'_> {
             Step::StartMemberRemoval { member, leaving } => {
                 self.patch_member_spec(member, json!({"leaving": leaving})).await
             }
+            Step::CancelMemberRemoval { member } => self.patch_member_spec(member, json!({"leaving": null})).await,
             Step::RemoveMember { id, .. } => return self.remove(*id).await,
             Step::DeleteVolume { claim, uid } => delete(&self.api::<PersistentVolumeClaim>(), claim, uid, None).await,
             Step::RetainVolume { claim, reason } => self.keep_volume(claim, reason).await,

@@ -135,6 +135,12 @@ pub fn has_ended(pod: &Pod) -> bool {
     matches!(phase(pod), "Failed" | "Succeeded")
 }
 
+pub fn ready_since(pod: &Pod) -> Option<jiff::Timestamp> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let ready = conditions.find(|one| one.type_ == "Ready" && one.status == "True")?;
+    Some(ready.last_transition_time.as_ref()?.0)
+}
+
 /// Time at which the last container terminated.
 pub fn ended_at(pod: &Pod) -> Option<jiff::Timestamp> {
     let status = pod.status.as_ref()?;

@@ -5,7 +5,7 @@ use kube::ResourceExt;
 use taffrail_crds::{Leaving, LeavingReason, WhenGone};
 
 use super::quorum::VoterHealth;
-use super::{Phase, Plan, Step};
+use super::{Phase, Plan, Step, join};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::{Observed, ObservedMember};
 use crate::kube::pods;
@@ -13,9 +13,11 @@ use taffrail_etcd_client::MemberList;
 
 /// Seconds after the end of its grace period from which a terminating pod is no longer waited for.
 const OVERDUE_SECONDS: i64 = 60;
+/// Seconds that a member must have been connected before etcd counts on it in a change of the member list.
+const SETTLE_SECONDS: i64 = 5;
 
 /// Finishes a removal that has begun before anything else changes.
-pub fn finish(observed: &Observed, _: &DesiredState) -> Option<Plan> {
+pub fn finish(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     let member = observed.members.iter().find(|member| member.is_leaving())?;
     let leaving = member.record.spec.leaving.as_ref()?;
     if must_keep_volume(leaving) || was_never_listed(observed, member) {
@@ -26,10 +28,15 @@ pub fn finish(observed: &Observed, _: &DesiredState) -> Option<Plan> {
         return None;
     };
     let listed = member_list.find(&member.record.spec.peer_url).map(|one| one.id);
-    Some(match listed {
-        Some(id) => remove_from_list(observed, member_list, member, id, leaving),
-        None => clear(observed, member, leaving),
-    })
+    let Some(id) = listed else {
+        return Some(clear(observed, member, leaving));
+    };
+    let plan = remove_from_list(observed, member_list, member, id, leaving);
+    match plan.step {
+        // The members that it waits for may need a pod.
+        Step::Wait(_) => join::ensure_running(observed, desired).or(Some(plan)),
+        _ => Some(plan),
+    }
 }
 
 /// Returns whether the volume must be kept whatever the retention policy says, because it may hold the only copy of
@@ -53,12 +60,15 @@ fn remove_from_list(
     id: u64,
     leaving: &Leaving,
 ) -> Plan {
+    let is_voter = member_list.members.iter().any(|one| one.id == id && !one.is_learner);
+    if is_voter && let Some(plan) = keep_while_needed(observed, member, leaving) {
+        return plan;
+    }
     if member.is_leader()
         && let Some(plan) = transfer_leadership(observed, member_list, member)
     {
         return plan;
     }
-    let is_voter = member_list.members.iter().any(|one| one.id == id && !one.is_learner);
     let health = VoterHealth::of(observed, member_list);
     if is_voter && !health.survives_removal(member.is_healthy()) {
         let why = format!(
@@ -76,6 +86,29 @@ fn remove_from_list(
         step,
         format!("removing {} from the member list: {}", member.name(), leaving.message),
     )
+}
+
+/// A healthy voter goes by choice only when the cluster can count on all that stay. If one of them has failed since the
+/// decision, the removal is called off, so that the rules repair that one and decide again.
+fn keep_while_needed(observed: &Observed, member: &ObservedMember, leaving: &Leaving) -> Option<Plan> {
+    if !member.is_healthy() || !matches!(leaving.reason, LeavingReason::ScaleIn | LeavingReason::Replaced) {
+        return None;
+    }
+    let name = member.name();
+    let staying = || observed.members.iter().filter(|other| !other.is_leaving());
+    if let Some((other, why)) = staying().find_map(|other| Some((other.name(), other.why_unhealthy()?))) {
+        let step = Step::CancelMemberRemoval { member: name.into() };
+        let why = format!("keeping {name} for now, because {other} has become unhealthy: {why}");
+        return Some(Plan::new(phase(leaving), step, why));
+    }
+    // The time comes from the node's clock. One that is far ahead must not hold the removal up.
+    let is_recent = |since: jiff::Timestamp| observed.now.duration_since(since).as_secs().abs() < SETTLE_SECONDS;
+    let fresh = staying().find(|other| other.running().and_then(pods::ready_since).is_some_and(is_recent))?;
+    let why = format!(
+        "{name} is removed once {} has been ready for {SETTLE_SECONDS} s",
+        fresh.name()
+    );
+    Some(Plan::wait(phase(leaving), why))
 }
 
 /// Transfers leadership to a healthy voter that stays.

@@ -120,6 +120,10 @@ pub enum Step {
         member: String,
         leaving: Leaving,
     },
+    /// Keep a member that etcd has not removed yet.
+    CancelMemberRemoval {
+        member: String,
+    },
     /// Remove a member from etcd's member list.
     RemoveMember {
         id: u64,
@@ -217,6 +221,7 @@ impl Step {
             | Self::DeletePod { pod: member, .. }
             | Self::PromoteLearner { member, .. }
             | Self::StartMemberRemoval { member, .. }
+            | Self::CancelMemberRemoval { member }
             | Self::RemoveMember { member, .. }
             | Self::DeleteMember { member }
             | Self::ForceNewCluster { member, .. }

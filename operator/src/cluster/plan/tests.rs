@@ -312,6 +312,44 @@ fn scaling_down_removes_unhealthy_or_newest_members_first() {
     assert_eq!(leaving(newest_leads.step()).0, "demo-1");
 }
 
+fn with_a_leaving_member(reason: LeavingReason) -> Fixture {
+    let mut fixture = Fixture::of(3, 2);
+    fixture.observed.members[2].record.spec.leaving = Some(taffrail_crds::Leaving {
+        reason,
+        message: "x".into(),
+    });
+    fixture
+}
+
+#[test]
+fn healthy_member_stays_until_the_others_have_been_ready_for_a_while() {
+    for (since, waits) in [
+        ("00:09:56", true),
+        ("00:09:55", false),
+        ("00:10:02", true),
+        ("03:00:00", false),
+    ] {
+        let mut fixture = with_a_leaving_member(LeavingReason::ScaleIn);
+        let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": format!("2026-01-01T{since}Z")}]);
+        let pod = fixture.observed.members[1].pod.as_mut().unwrap();
+        pod.status.as_mut().unwrap().conditions = serde_json::from_value(ready).unwrap();
+        assert_eq!(matches!(fixture.step(), Step::Wait(_)), waits, "{since}");
+        assert_eq!(matches!(fixture.step(), Step::RemoveMember { .. }), !waits, "{since}");
+    }
+}
+
+#[test]
+fn removal_that_waits_for_an_evicted_member_does_not_keep_it_from_starting() {
+    let mut fixture = with_a_leaving_member(LeavingReason::Lost);
+    fixture.observed.members[1].pod = None;
+    assert_eq!(
+        fixture.step(),
+        Step::CreatePod {
+            member: "demo-1".into()
+        }
+    );
+}
+
 #[test]
 fn leadership_is_transferred_before_the_leader_is_removed() {
     let mut fixture = Fixture::of(3, 3);
@@ -329,7 +367,10 @@ fn leadership_is_transferred_before_the_leader_is_removed() {
     fixture.lead(2);
     assert!(matches!(fixture.step(), Step::RemoveMember { id: 1, .. }));
     fixture.crash(2, 1);
-    assert_waits(&fixture, "two members would remain, one of them unhealthy");
+    let keep = Step::CancelMemberRemoval {
+        member: "demo-0".into(),
+    };
+    assert_eq!(fixture.step(), keep, "two members would remain, one of them unhealthy");
     fixture.run(2);
     fixture.observed.member_list.as_mut().unwrap().members.remove(0);
     assert!(matches!(fixture.step(), Step::DeletePod { .. }));

@@ -55,7 +55,7 @@ fn is_equivalent(before: &EtcdClusterStatus, now: &EtcdClusterStatus) -> bool {
 
 /// Returns since when the member has failed to become healthy. Time does not count while no pod could be created, or
 /// while the cluster is paused or hibernated.
-fn failing_since(observed: &Observed, member: &ObservedMember, before: &EtcdMemberStatus) -> Option<String> {
+fn next_failing_since(observed: &Observed, member: &ObservedMember, before: &EtcdMemberStatus) -> Option<String> {
     let was_promoted = before.role.as_deref() == Some("learner") && role(member).is_some_and(|role| role != "learner");
     let is_left_alone = observed.cluster.spec.paused || observed.cluster.spec.replicas == 0;
     if member.is_healthy() || was_promoted || is_left_alone {
@@ -72,7 +72,7 @@ fn failing_since(observed: &Observed, member: &ObservedMember, before: &EtcdMemb
 async fn write_member(context: &Context, observed: &Observed, member: &ObservedMember) -> Result<(), Error> {
     let before = member.record.status.clone().unwrap_or_default();
     let healthy = member.is_healthy();
-    let failing_since = failing_since(observed, member, &before);
+    let failing_since = next_failing_since(observed, member, &before);
     let pod_hash = member.pod.as_ref().map(|pod| pods::hash_of(pod).to_owned());
     let now = EtcdMemberStatus {
         role: role(member).or_else(|| before.role.clone()),

@@ -64,9 +64,9 @@ pub fn schedule(state: &mut State) {
                 pod["spec"]["nodeName"] = json!(node);
                 condition(pod, "PodScheduled", true, "", "");
             }),
-            Err(why) => state
-                .api
-                .edit(&key, |pod| condition(pod, "PodScheduled", false, "Unschedulable", &why)),
+            Err(why) => state.api.edit(&key, |pod| {
+                _ = condition(pod, "PodScheduled", false, "Unschedulable", &why)
+            }),
         }
     }
 }
@@ -270,15 +270,21 @@ pub fn status(name: &str, ready: bool, restarts: i64, state: Value, last: Value)
 }
 
 /// Sets a condition. Its transition time changes only with its status.
-pub fn condition(pod: &mut Value, kind: &str, value: bool, reason: &str, message: &str) {
+pub fn condition<'a>(pod: &'a mut Value, kind: &str, value: bool, reason: &str, message: &str) -> &'a mut Value {
     if !pod["status"]["conditions"].is_array() {
         pod["status"]["conditions"] = json!([]);
     }
     let all = pod["status"]["conditions"].as_array_mut().expect("made one");
     let value = if value { "True" } else { "False" };
-    let condition = json!({"type": kind, "status": value, "reason": reason, "message": message});
-    match all.iter_mut().find(|one| one["type"] == kind) {
-        Some(one) => *one = condition,
-        None => all.push(condition),
+    let at = all.iter().position(|one| one["type"] == kind).unwrap_or_else(|| {
+        all.push(Value::Null);
+        all.len() - 1
+    });
+    let condition = &mut all[at];
+    if condition["status"] != value {
+        *condition = json!({"type": kind, "status": value});
     }
+    condition["reason"] = json!(reason);
+    condition["message"] = json!(message);
+    condition
 }

@@ -16,17 +16,18 @@ pub fn report(state: &mut State) {
         if state.controls.nodes_down.contains(text(&pod, "/spec/nodeName")) {
             state
                 .api
-                .edit(&key, |pod| condition(pod, "Ready", false, "NodeNotReady", ""));
+                .edit(&key, |pod| _ = condition(pod, "Ready", false, "NodeNotReady", ""));
         } else if state.processes.contains_key(&uid) {
             let ready = etcd::is_ready(state, &uid);
-            state.api.edit(&key, |pod| running(pod, ready));
+            let now = state.now.to_string();
+            state.api.edit(&key, |pod| running(pod, ready, &now));
         } else if !text(&pod, "/status/containerStatuses/0/state/running/startedAt").is_empty() {
             state.api.edit(&key, ended);
         }
     }
 }
 
-fn running(pod: &mut Value, ready: bool) {
+fn running(pod: &mut Value, ready: bool, now: &str) {
     let name = container_name(pod);
     let last = pod
         .pointer("/status/containerStatuses/0/lastState")
@@ -37,8 +38,11 @@ fn running(pod: &mut Value, ready: bool) {
     let since = json!({"running": {"startedAt": "2026-01-01T00:00:00Z"}});
     pod["status"]["containerStatuses"] = json!([status(&name, ready, count, since, last)]);
     let reason = if ready { "" } else { "ContainersNotReady" };
-    condition(pod, "Ready", ready, reason, "");
     condition(pod, "ContainersReady", ready, reason, "");
+    let condition = condition(pod, "Ready", ready, reason, "");
+    if condition["lastTransitionTime"].is_null() {
+        condition["lastTransitionTime"] = json!(now);
+    }
 }
 
 /// The process has exited. The next tick starts it again.
