@@ -35,6 +35,12 @@ fn main() -> Result<ExitCode> {
 /// Writes only the files that differ, so that cargo builds nothing else again.
 fn update(copy: &Path, mut patched: Files) -> Result<()> {
     let is_source = |entry: &walkdir::DirEntry| entry.file_name() != "target" && entry.file_name() != ".git";
+    let copied = WalkDir::new(copy).into_iter().filter_entry(is_source).flatten();
+    for entry in copied.filter(|entry| entry.file_type().is_file()) {
+        if !root().join(entry.path().strip_prefix(copy)?).exists() {
+            fs::remove_file(entry.path())?;
+        }
+    }
     for entry in WalkDir::new(root()).into_iter().filter_entry(is_source) {
         let entry = entry?;
         let path = entry.path().strip_prefix(root())?;
