@@ -22,6 +22,12 @@ pub fn tool(name: &str) -> Option<PathBuf> {
     Some(dir.join(name)).filter(|path| path.is_file())
 }
 
+/// Returns a program of each release of etcd that is there, the newest first.
+pub fn releases(name: &str) -> Vec<PathBuf> {
+    let paths = ["", "3.6/", "3.5/", "3.4/"].map(|release| format!("{release}{name}"));
+    paths.iter().filter_map(|path| tool(path)).collect()
+}
+
 /// Builds `taffrail`, because cargo builds a package's programs only for that package's own tests. If nothing has changed,
 /// cargo only compares file times. Naming the whole workspace and one of its tests gives dependencies the same features
 /// as `cargo test --workspace`, so that they are not built twice.

@@ -41,9 +41,7 @@ pub struct Programs {
 /// Taffrail takes over from itself and from all releases of etcd that were built, and etcd takes over from Taffrail.
 pub fn programs() -> Vec<Programs> {
     let taffrail = program::taffrail().to_path_buf();
-    let etcd = ["upstream/etcd", "3.6/upstream/etcd", "3.5/upstream/etcd"]
-        .into_iter()
-        .filter_map(program::tool);
+    let etcd = program::releases("upstream/etcd");
     let from = std::iter::once(taffrail.clone()).chain(etcd).map(|old| Programs {
         old,
         new: taffrail.clone(),

@@ -67,10 +67,8 @@ async fn all_data_survives_a_migration_to_etcd_and_back() {
 
 #[tokio::test]
 async fn the_directory_of_a_killed_etcd_is_taken_over_even_if_that_is_interrupted() {
-    let versions = ["upstream/etcd", "3.6/upstream/etcd"]
-        .into_iter()
-        .filter_map(program::tool);
-    for (etcd, has_wal_dir) in versions.zip([false, true]).filter(|_| program::is_taffrail()) {
+    let versions = program::releases("upstream/etcd").into_iter();
+    for (etcd, has_wal_dir) in versions.zip([false, true].repeat(2)).filter(|_| program::is_taffrail()) {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path().join("data");
         let wal_dir = has_wal_dir.then(|| format!("--wal-dir={}", folder.path().join("wal").display()));
@@ -102,15 +100,19 @@ async fn the_directory_of_a_killed_etcd_is_taken_over_even_if_that_is_interrupte
 
 #[tokio::test]
 async fn directories_from_etcdutl_start_unless_several_members_of_etcd_have_run_on_them() {
-    let [Some(etcdutl), Some(etcd)] = ["etcdutl", "upstream/etcd"].map(program::tool) else {
-        return;
-    };
-    let source = Member::fresh().await;
+    let releases = program::releases("upstream/etcd");
+    for (etcd, etcdutl) in releases.iter().zip(program::releases("etcdutl")) {
+        start_restored_directories(etcd, &etcdutl).await;
+    }
+}
+
+async fn start_restored_directories(etcd: &Path, etcdutl: &Path) {
+    let source = Member::builder().program(etcd).start().await;
     source.put(put("k", "v")).await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("snapshot.db");
     source.save_snapshot(&file).await;
-    for (count, program) in [(1, program::taffrail()), (3, program::taffrail()), (3, &etcd)] {
+    for (count, program) in [(1, program::taffrail()), (3, program::taffrail()), (3, etcd)] {
         let urls: Vec<_> = (0..count)
             .map(|_| format!("http://127.0.0.1:{}", ports::free()))
             .collect();
@@ -126,7 +128,7 @@ async fn directories_from_etcdutl_start_unless_several_members_of_etcd_have_run_
                 format!("--initial-advertise-peer-urls={url}"),
                 format!("--initial-cluster={}", pairs.join(",")),
             );
-            member.restore(&etcdutl, &file, &[&name, &own, &all]).success();
+            member.restore(etcdutl, &file, &[&name, &own, &all]).success();
             member.start().await;
             member
         });
