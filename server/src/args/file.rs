@@ -58,7 +58,10 @@ fn document(text: &str) -> Result<Value> {
 }
 
 fn parse(text: &str) -> Result<Settings> {
-    let mut settings = Settings::default();
+    let mut settings = Settings {
+        is_from_file: true,
+        ..Settings::default()
+    };
     let root = match document(text)? {
         Value::Mapping(root) => root,
         Value::Null => return Ok(settings),

@@ -27,6 +27,7 @@ const KNOWN_VARIABLES: [&str; 3] = [
 #[derive(Debug, Default, Clone)]
 pub struct Settings {
     given: BTreeMap<&'static str, String>,
+    is_from_file: bool,
     /// Warnings to log once logging has started.
     pub warnings: Vec<String>,
 }
@@ -83,14 +84,12 @@ impl Settings {
     /// Stores a value. Fails if the flag requests a feature that is missing in this version.
     fn set(&mut self, flag: &Flag, value: String) -> Result<()> {
         let value = plain_spelling(flag, value);
-        if value == flag.default {
-            return Ok(());
-        }
         ensure!(
             flag.name != "v2-deprecation" || value != "not-yet",
             "invalid value \"not-yet\" for flag -v2-deprecation: invalid value \"not-yet\""
         );
         match flag.support {
+            _ if value == flag.default => {}
             FlagSupport::Used => {}
             FlagSupport::Ignored => self.warnings.push(why_ignored(flag.name)),
             FlagSupport::Missing if is_off(&value) => {}
@@ -124,8 +123,20 @@ impl Settings {
         words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
     }
 
-    pub fn is_given(&self, name: &str) -> bool {
-        self.given.contains_key(name)
+    /// Returns whether the flag has another value than its default.
+    pub fn is_changed(&self, name: &str) -> bool {
+        self.get(name) != Self::default().get(name)
+    }
+
+    /// etcd demands this of flags and variables, but not of a config file.
+    pub fn require_advertised_address(&self) -> Result<()> {
+        ensure!(
+            self.is_from_file
+                || !self.is_changed("listen-client-urls")
+                || self.given.contains_key("advertise-client-urls"),
+            "--advertise-client-urls is required when --listen-client-urls is set explicitly"
+        );
+        Ok(())
     }
 
     #[cfg(test)]

@@ -106,7 +106,7 @@ fn is_on(settings: &Settings, given: &BTreeMap<&str, bool>, name: &str) -> Resul
         GateStage::Alpha => "AllAlpha",
         GateStage::Beta => "AllBeta",
     };
-    if !settings.is_given(flag) {
+    if !settings.is_changed(flag) {
         return Ok(given
             .get(name)
             .or(given.get(all))

@@ -84,10 +84,7 @@ impl Config {
         };
         let wal_dir = settings.get("wal-dir");
         let (heartbeat_interval, election_timeout) = election(settings)?;
-        ensure!(
-            !settings.is_given("listen-client-urls") || settings.is_given("advertise-client-urls"),
-            "--advertise-client-urls is required when --listen-client-urls is set explicitly"
-        );
+        settings.require_advertised_address()?;
         let tls = TlsConfig::new(settings)?;
         discovery::refuse_v2(settings)?;
         let version = compatibility_version(version)?;
@@ -371,6 +368,15 @@ mod tests {
         assert_eq!(of("0s"), Duration::from_secs(600));
         assert_eq!(of("1ms"), Duration::from_millis(100));
         assert_eq!(of("5s"), Duration::from_secs(5));
+    }
+
+    #[test]
+    fn a_flag_with_its_default_counts_as_given() {
+        let words = [
+            "--listen-client-urls=http://0.0.0.0:2379",
+            "--advertise-client-urls=http://localhost:2379",
+        ];
+        config(&words).expect("valid");
     }
 
     #[test]
