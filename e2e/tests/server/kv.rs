@@ -93,6 +93,18 @@ async fn count_only_omits_keys_and_keys_only_omits_values() {
 }
 
 #[tokio::test]
+async fn keys_only_keeps_the_lease() {
+    if !taffrail_e2e::program::is_taffrail() {
+        return;
+    }
+    let member = Member::fresh().await;
+    member.grant(taffrail_e2e::requests::grant(600, 7)).await;
+    member.put(put("lock", "holder").with(|put| put.lease = 7)).await;
+    let found = member.range(everything().with(|range| range.keys_only = true)).await;
+    assert_eq!(found.kvs[0].lease, 7);
+}
+
+#[tokio::test]
 async fn ranges_are_sorted_before_they_are_limited() {
     let member = with_keys(&["c", "a", "b"]).await;
     for (order, target, expected) in [

@@ -122,6 +122,29 @@ impl Requests {
     }
 }
 
+/// An intended difference: with `keys_only`, etcd 3.7 leaves out the leases.
+fn without_leases_of_keys(request: &pb::RangeRequest, answer: &mut pb::RangeResponse) {
+    if request.keys_only {
+        answer.kvs.iter_mut().for_each(|kv| kv.lease = 0);
+    }
+}
+
+fn without_leases_in_ranges(request: &pb::TxnRequest, answer: &mut pb::TxnResponse) {
+    use pb::{request_op::Request::*, response_op::Response::*};
+    let branch = if answer.succeeded {
+        &request.success
+    } else {
+        &request.failure
+    };
+    for (request, answer) in branch.iter().zip(&mut answer.responses) {
+        match (&request.request, &mut answer.response) {
+            (Some(RequestRange(request)), Some(ResponseRange(answer))) => without_leases_of_keys(request, answer),
+            (Some(RequestTxn(request)), Some(ResponseTxn(answer))) => without_leases_in_ranges(request, answer),
+            _ => {}
+        }
+    }
+}
+
 #[tokio::test]
 async fn random_requests_get_the_answers_of_etcd() {
     let Some(etcd) = program::tool("upstream/etcd") else {
@@ -134,13 +157,14 @@ async fn random_requests_get_the_answers_of_etcd() {
         revision: 1,
     };
     macro_rules! compare {
-        ($service:ident.$method:ident($request:expr)) => {{
+        ($service:ident.$method:ident($request:expr) $(, $equalize:ident)?) => {{
             let request = $request;
             let ask = async |member: &Member| {
                 let answer = member.$service().$method(request.clone()).await;
                 let mut answer = answer
                     .map_err(|status| (status.code(), status.message().to_owned()))?
                     .into_inner();
+                $($equalize(&request, &mut answer);)?
                 Ok::<_, (tonic::Code, String)>((answer.header.take().unwrap().revision, answer))
             };
             let (expected, found) = tokio::join!(ask(&etcd), ask(&taffrail));
@@ -161,8 +185,8 @@ async fn random_requests_get_the_answers_of_etcd() {
             })),
             7..12 => compare!(kv.delete_range(requests.delete())),
             12..35 => compare!(kv.put(requests.put())),
-            35..60 => compare!(kv.range(requests.range())),
-            _ => compare!(kv.txn(requests.txn(true))),
+            35..60 => compare!(kv.range(requests.range()), without_leases_of_keys),
+            _ => compare!(kv.txn(requests.txn(true)), without_leases_in_ranges),
         }
     }
     assert!(requests.revision > REQUESTS as i64 / 10, "many writes have succeeded");

@@ -150,9 +150,8 @@ fn collect(
         let (key, record) = row?;
         let mut kv = record.key_value(key);
         if keys_only {
+            // The lease stays, as until etcd 3.6. Vitess recognizes its locks by it.
             kv.value = Bytes::new();
-            // etcd reads only its index here, which has no leases.
-            kv.lease = 0;
         }
         kvs.push(kv);
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message;
-use taffrail_proto::etcdserverpb::range_request::SortTarget;
 use taffrail_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use taffrail_proto::mvccpb::KeyValue;
 use taffrail_store::{Revision, StoredRevision};
@@ -71,10 +70,6 @@ impl History {
         }
         if request.keys_only {
             kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
-        }
-        // Unless it sorts by value, etcd answers from its index, which has no leases.
-        if request.keys_only && request.sort_target() != SortTarget::Value {
-            kvs.iter_mut().for_each(|kv| kv.lease = 0);
         }
         RangeResponse {
             header,
