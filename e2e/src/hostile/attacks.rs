@@ -6,11 +6,12 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use taffrail_proto::etcdserverpb::watch_request::RequestUnion;
-use taffrail_proto::etcdserverpb::{LeaseKeepAliveRequest, RangeRequest, RequestOp, SnapshotRequest};
+use taffrail_proto::etcdserverpb::{Compare, LeaseKeepAliveRequest, RangeRequest, RequestOp, SnapshotRequest};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use crate::client::WatchStream;
+use crate::requests::With;
 use crate::users::ROOT;
 use crate::{Client, Member, requests};
 
@@ -38,6 +39,7 @@ enum Kind {
     ResumingStreams,
     LargeDeletion,
     RangesInTxns,
+    WideCompares,
 }
 
 const fn attack(kind: Kind, name: &'static str) -> Attack {
@@ -48,7 +50,7 @@ const fn attack(kind: Kind, name: &'static str) -> Attack {
     Attack { name, flags, tls, kind }
 }
 
-pub const ATTACKS: [Attack; 14] = [
+pub const ATTACKS: [Attack; 15] = [
     attack(Kind::OverlappingTxn, "transaction of 2 MB whose operations may overlap"),
     attack(Kind::LeavingWatchers, "100,000 equal watchers leave at once"),
     attack(Kind::ResumingWatchers, "1,000 watchers resume 100,000 events ago"),
@@ -75,6 +77,7 @@ pub const ATTACKS: [Attack; 14] = [
         Kind::RangesInTxns,
         "8 transactions at a time write a key and search 100,000",
     ),
+    attack(Kind::WideCompares, "8 transactions at a time compare 100,000 keys"),
 ];
 
 const WATCHERS: usize = 100_000;
@@ -105,7 +108,9 @@ impl Attack {
     /// Writes the data that the attack needs, before the measurement begins.
     pub(super) async fn prepare(&self, member: &Member) {
         match self.kind {
-            Kind::ResumingWatchers | Kind::FilteredRanges | Kind::RangesInTxns => fill(member, KEYS, 10).await,
+            Kind::ResumingWatchers | Kind::FilteredRanges | Kind::RangesInTxns | Kind::WideCompares => {
+                fill(member, KEYS, 10).await
+            }
             Kind::LargeRanges | Kind::UnreadSnapshots => fill(member, 10_000, 10_000).await,
             Kind::Keepalives => {
                 for id in 1..=LEASES {
@@ -134,7 +139,11 @@ impl Attack {
             Kind::ResumingWatchers => drop(watch(member, RESUMING, 2).await),
             Kind::Keepalives => renew(member).await,
             Kind::FilteredRanges => ranges(member, filtered()).await,
-            Kind::RangesInTxns => search_in_txns(member).await,
+            Kind::RangesInTxns => write_in_txns(member, vec![], vec![filtered().into()]).await,
+            Kind::WideCompares => {
+                let all = requests::version_is("fill/", 1).with(|compare| compare.range_end = "fill0".into());
+                write_in_txns(member, vec![all], vec![]).await;
+            }
             Kind::LargeRanges => ranges(member, requests::everything()).await,
             Kind::SilentConnections => connect_silently(member).await,
             Kind::WrongPasswords => guess_passwords(member).await,
@@ -219,12 +228,12 @@ async fn ranges(member: &Member, request: RangeRequest) {
     }
 }
 
-async fn search_in_txns(member: &Member) {
+async fn write_in_txns(member: &Member, compares: Vec<Compare>, reads: Vec<RequestOp>) {
     let clients = (0..RANGES).map(|_| async {
         let client = Client::new(member.address());
         for _ in 0..RANGE_ROUNDS {
-            let operations = vec![requests::op_put("written", ""), filtered().into()];
-            client.txn(requests::txn(vec![], operations, vec![])).await;
+            let operations = [vec![requests::op_put("written", "")], reads.clone()].concat();
+            client.txn(requests::txn(compares.clone(), operations, vec![])).await;
         }
     });
     join_all(clients).await;

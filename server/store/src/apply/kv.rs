@@ -11,6 +11,9 @@ use crate::schema::KEY_BYTES_MAX;
 use crate::schema::record::Record;
 use crate::{ApplyError, Compacted, FutureRevision, KeyNotFound, LeaseNotFound, Response, StoreFailure};
 
+/// Rows keep the engine's blocks in memory until they are deleted. Tests take few, so that they need several rounds.
+const DELETED_ROWS_AT_ONCE: usize = if cfg!(debug_assertions) { 3 } else { 512 };
+
 pub(super) fn put(writer: &mut Writer, request: &PutRequest, events: &mut Vec<Event>) -> EntryOutcome {
     if let Err(refused) = check_lease(writer, request)?.and_then(|()| check_key(request)) {
         return Ok(Err(refused));
@@ -104,16 +107,23 @@ pub(super) fn delete_range_in(
     change: &mut Change,
     request: &DeleteRangeRequest,
 ) -> Result<DeleteRangeResponse, StoreFailure> {
-    let range = KeyRange::new(&request.key, &request.range_end);
-    let found = writer.current().scan(&range).collect::<Result<Vec<_>, _>>()?;
-    let mut prev_kvs = Vec::new();
-    let deleted = found.len() as i64;
-    for (key, previous) in found {
-        if request.prev_kv {
-            prev_kvs.push(previous.key_value(key.clone()));
+    let mut rest = Some(KeyRange::new(&request.key, &request.range_end));
+    let before = change.events.len();
+    while let Some(range) = rest {
+        let found = writer.current().scan(&range).take(DELETED_ROWS_AT_ONCE);
+        let found = found.collect::<Result<Vec<_>, _>>()?;
+        let last = found.get(DELETED_ROWS_AT_ONCE - 1);
+        rest = last.map(|(key, _)| KeyRange::from_to(key.clone(), &range));
+        for (key, previous) in found {
+            writer.delete(change, &key, &previous)?;
         }
-        writer.delete(change, &key, &previous)?;
     }
+    let events = &change.events[before..];
+    let deleted = events.len() as i64;
+    let prev_kvs = match request.prev_kv {
+        true => events.iter().filter_map(|event| event.prev_kv.clone()).collect(),
+        false => Vec::new(),
+    };
     Ok(DeleteRangeResponse {
         header: header(change.revision()),
         deleted,
