@@ -27,6 +27,7 @@ fn time_processes_and_disks_are_simulated() {
         machine::run(&settings, || {
             time_passes_while_all_threads_wait();
             a_killed_process_does_nothing_more()?;
+            a_kill_closes_no_file_of_others()?;
             only_synced_data_survives_every_power_cut()
         })
     });
@@ -67,6 +68,16 @@ fn a_killed_process_does_nothing_more() -> io::Result<()> {
     assert!((9..=11).contains(&before));
     assert_eq!(count.load(Ordering::Relaxed), before);
     Ok(())
+}
+
+fn a_kill_closes_no_file_of_others() -> io::Result<()> {
+    let (disk, folder) = machine::add_disk()?;
+    fs::create_dir(folder.join("removed"))?;
+    fs::remove_dir_all(folder.join("removed"))?;
+    // They get the descriptors that were used last.
+    let others = [File::open("/dev/null")?, File::open("/dev/null")?];
+    machine::kill(machine::add_process("killed"), disk);
+    others.iter().try_for_each(|file| file.metadata().map(drop))
 }
 
 fn only_synced_data_survives_every_power_cut() -> io::Result<()> {

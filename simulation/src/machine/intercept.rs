@@ -271,6 +271,15 @@ pub unsafe extern "C" fn close(descriptor: c_int) -> c_int {
     unsafe { original::close(descriptor) }
 }
 
+/// The C library closes the folder's descriptor without calling [`close`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn closedir(folder: *mut libc::DIR) -> c_int {
+    if current().is_some() {
+        with(|state| state.disks.closed(unsafe { libc::dirfd(folder) }));
+    }
+    unsafe { original::closedir(folder) }
+}
+
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn write(descriptor: c_int, buffer: *const c_void, bytes: size_t) -> ssize_t {
     if !begins_write(descriptor, None, bytes) {

@@ -50,6 +50,7 @@ originals! {
     fn pthread_join(thread: pthread_t, result: *mut *mut c_void) -> c_int;
     fn openat64(folder: c_int, path: *const c_char, flags: c_int, mode: mode_t) -> c_int;
     fn close(file: c_int) -> c_int;
+    fn closedir(folder: *mut libc::DIR) -> c_int;
     fn write(file: c_int, buffer: *const c_void, bytes: size_t) -> ssize_t;
     fn pwrite64(file: c_int, buffer: *const c_void, bytes: size_t, offset: off64_t) -> ssize_t;
     fn ftruncate64(file: c_int, bytes: off64_t) -> c_int;
