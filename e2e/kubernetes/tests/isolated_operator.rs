@@ -50,7 +50,8 @@ async fn change_everything(cluster: &Cluster, blocked: Blocked) {
     cluster
         .update(json!({"options": {"heartbeat-interval": interval}}))
         .await;
-    let survivor = &cluster.member_names().await[0];
+    // Another one each time: a request that was handled before stays, and has no effect.
+    let survivor = &cluster.member_names().await[blocked as usize];
     let consent = json!({"etcd.taffrail.dev/recover-from": survivor, "etcd.taffrail.dev/accept-data-loss": "safe"});
     cluster.annotate(consent).await;
     let defaults = format!("--member-defaults={{labels: {{blocked: {blocked:?}}}}}");

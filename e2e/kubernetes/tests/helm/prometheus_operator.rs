@@ -17,7 +17,7 @@ pub async fn accepts_all_objects(kubernetes: &Kubernetes) {
     for kind in ["PodMonitor", "ServiceMonitor"] {
         let values = format!("--set monitoring.operator={kind} --set monitoring.members={kind}");
         let options = format!(
-            "-n {} --set crds.install=false {values} --dry-run=server",
+            "-n {} --set registry=localhost --set crds.install=false {values} --dry-run=server",
             namespace.name()
         );
         let manifests = helm.run(&format!("template keeper {chart} {options}")).await;
