@@ -4,7 +4,7 @@
 use kube::ResourceExt;
 use taffrail_crds::{Leaving, LeavingReason, WhenGone};
 
-use super::quorum::VoterHealth;
+use super::quorum::{Fitness, VoterHealth};
 use super::{Phase, Plan, Step, join};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::{Observed, ObservedMember};
@@ -88,15 +88,17 @@ fn remove_from_list(
     )
 }
 
-/// A healthy voter goes by choice only when the cluster can count on all that stay. If one of them has failed since the
+/// A working voter goes by choice only when the cluster can count on all that stay. If one of them has failed since the
 /// decision, the removal is called off, so that the rules repair that one and decide again.
 fn keep_while_needed(observed: &Observed, member: &ObservedMember, leaving: &Leaving) -> Option<Plan> {
-    if !member.is_healthy() || !matches!(leaving.reason, LeavingReason::ScaleIn | LeavingReason::Replaced) {
+    if member.fitness() == Fitness::Down || !matches!(leaving.reason, LeavingReason::ScaleIn | LeavingReason::Replaced)
+    {
         return None;
     }
     let name = member.name();
     let staying = || observed.members.iter().filter(|other| !other.is_leaving());
-    if let Some((other, why)) = staying().find_map(|other| Some((other.name(), other.why_unhealthy()?))) {
+    if let Some(other) = staying().find(|other| other.fitness() < member.fitness()) {
+        let (other, why) = (other.name(), other.why_unhealthy().unwrap_or_default());
         let step = Step::CancelMemberRemoval { member: name.into() };
         let why = format!("keeping {name} for now, because {other} has become unhealthy: {why}");
         return Some(Plan::new(phase(leaving), step, why));

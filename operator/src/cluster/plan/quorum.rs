@@ -69,7 +69,24 @@ impl Observed {
     }
 }
 
+/// How much a member helps the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fitness {
+    Down,
+    /// Takes part, but is not healthy: for example, the kubelet has not seen yet that it was promoted.
+    Connected,
+    Healthy,
+}
+
 impl ObservedMember {
+    pub fn fitness(&self) -> Fitness {
+        match &self.facts {
+            _ if self.is_healthy() => Fitness::Healthy,
+            Ok(facts) if facts.leader_id != 0 => Fitness::Connected,
+            _ => Fitness::Down,
+        }
+    }
+
     /// Returns whether the member still has the volume that it started with, or never had one. A claim that is being
     /// deleted lasts as long as the pod that uses it.
     pub fn has_its_data(&self) -> bool {

@@ -83,11 +83,11 @@ fn remove_one(observed: &Observed, desired: &DesiredState, health: VoterHealth) 
     })
 }
 
-/// Chooses unhealthy members first, then learners, then followers, and the newest among equals.
+/// Chooses the least fit members first, then learners, then followers, and the newest among equals.
 fn victim(candidates: Vec<&ObservedMember>) -> Option<&ObservedMember> {
     candidates.into_iter().min_by_key(|member| {
         (
-            member.is_healthy(),
+            member.fitness(),
             is_voter(member),
             member.is_leader(),
             std::cmp::Reverse(member.record.spec.serial),
