@@ -41,7 +41,8 @@ pub struct Programs {
 /// Taffrail takes over from itself and from all releases of etcd that were built, and etcd takes over from Taffrail.
 pub fn programs() -> Vec<Programs> {
     let taffrail = program::taffrail().to_path_buf();
-    let etcd = program::releases("upstream/etcd");
+    let mut etcd = program::releases("upstream/etcd");
+    etcd.retain(|program| !program.ends_with("3.4/upstream/etcd"));
     let from = std::iter::once(taffrail.clone()).chain(etcd).map(|old| Programs {
         old,
         new: taffrail.clone(),

@@ -164,7 +164,16 @@ impl Cluster {
 
     /// Returns whether authentication is enabled, and a number that changes with users, roles and passwords.
     pub async fn auth(&self) -> Result<(bool, u64)> {
-        let call = |channel| async move { AuthClient::new(channel).auth_status(pb::AuthStatusRequest {}).await };
+        let explain = |status: Status| match status.code() {
+            Code::Unimplemented => {
+                Status::unimplemented("it is older than etcd 3.5. Upgrade it first, or move with a snapshot")
+            }
+            _ => status,
+        };
+        let call = |channel| async move {
+            let answer = AuthClient::new(channel).auth_status(pb::AuthStatusRequest {}).await;
+            answer.map_err(explain)
+        };
         let answer = self.call("report whether authentication is enabled", call).await?;
         Ok((answer.enabled, answer.auth_revision))
     }
