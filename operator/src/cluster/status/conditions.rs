@@ -119,7 +119,10 @@ fn ready(observed: &Observed, desired: &DesiredState, plan: &Plan, of: &Of) -> C
 fn available(observed: &Observed, desired: &DesiredState, of: &Of) -> Condition {
     let kind = Available;
     match &observed.member_list {
-        _ if desired.replicas == 0 => of(kind, false, "Hibernated", "spec.replicas is 0"),
+        // With an invalid spec, the members that exist are desired, which may be none.
+        _ if desired.replicas == 0 && observed.cluster.spec.replicas == 0 => {
+            of(kind, false, "Hibernated", "spec.replicas is 0")
+        }
         _ if observed.cluster_id().is_none() => of(kind, false, "Bootstrapping", "the cluster is being bootstrapped"),
         Ok(_) => of(kind, true, "QuorumAvailable", "the cluster has a quorum"),
         Err(_) if observed.is_cut_off() => of(
