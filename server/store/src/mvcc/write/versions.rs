@@ -69,11 +69,9 @@ impl Writer {
     /// Deletes a key whose newest version is `previous`.
     pub(crate) fn delete(&mut self, change: &mut Change, key: &[u8], previous: &Record) -> Result<(), StoreFailure> {
         let revision = change.next();
-        // Both may be slices of the engine's block, which the event would keep in memory. So the key is copied, and the
-        // version is taken from the end of the log row.
-        let key = Bytes::copy_from_slice(key);
-        let row = self.replace(revision, ChangeKind::Delete, 0, &key, Some(previous))?;
-        let previous = Record::parse(row.slice(row.len() - previous.raw().len()..))?;
+        // Copied, because both may be slices of the engine's block, which the event would keep in memory.
+        let (key, previous) = (Bytes::copy_from_slice(key), previous.copied());
+        self.replace(revision, ChangeKind::Delete, 0, &key, Some(&previous))?;
         self.pending.current.insert(key.clone(), None);
         self.recent.remove(&key);
         self.attach(&key, previous.lease(), 0);
@@ -90,7 +88,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes and returns the log row, and moves the replaced version from live bytes to history. Fails if the store already
+    /// Writes the log row, and moves the replaced version from live bytes to history. Fails if the store already
     /// contains the change, because a version would then replace itself.
     fn replace(
         &mut self,
@@ -99,7 +97,7 @@ impl Writer {
         value_bytes: u32,
         key: &Bytes,
         previous: Option<&Record>,
-    ) -> Result<&Bytes, StoreFailure> {
+    ) -> Result<(), StoreFailure> {
         if previous.is_some_and(|previous| previous.revision() >= at) {
             return Err(damaged("current", "a version is newer than the store"));
         }
@@ -127,9 +125,9 @@ impl Writer {
         self.pending.log.push(EncodedLogRow {
             at,
             bytes_so_far,
-            value: row.value().into(),
+            value: row.value(),
         });
-        Ok(&self.pending.log[self.pending.log.len() - 1].value)
+        Ok(())
     }
 
     fn attach(&mut self, key: &[u8], from: i64, to: i64) {
