@@ -101,13 +101,17 @@ async fn the_directory_of_a_killed_etcd_is_taken_over_even_if_that_is_interrupte
 #[tokio::test]
 async fn directories_from_etcdutl_start_unless_several_members_of_etcd_have_run_on_them() {
     let releases = program::releases("upstream/etcd");
-    for (etcd, etcdutl) in releases.iter().zip(program::releases("etcdutl")) {
-        start_restored_directories(etcd, &etcdutl).await;
+    for (number, (etcd, etcdutl)) in releases.iter().zip(program::releases("etcdutl")).enumerate() {
+        if number == 0 {
+            start_restored_directories(program::taffrail(), etcd, &etcdutl).await;
+        }
+        start_restored_directories(etcd, etcd, &etcdutl).await;
     }
 }
 
-async fn start_restored_directories(etcd: &Path, etcdutl: &Path) {
-    let source = Member::builder().program(etcd).start().await;
+/// `source` is the program that makes the snapshot.
+async fn start_restored_directories(source: &Path, etcd: &Path, etcdutl: &Path) {
+    let source = Member::builder().program(source).start().await;
     source.put(put("k", "v")).await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("snapshot.db");

@@ -122,9 +122,9 @@ impl Requests {
     }
 }
 
-/// An intended difference: with `keys_only`, etcd 3.7 leaves out the leases.
+/// An intended difference: with `keys_only`, etcd 3.7 leaves out the leases, unless it sorts by value.
 fn without_leases_of_keys(request: &pb::RangeRequest, answer: &mut pb::RangeResponse) {
-    if request.keys_only {
+    if request.keys_only && request.sort_target() != pb::range_request::SortTarget::Value {
         answer.kvs.iter_mut().for_each(|kv| kv.lease = 0);
     }
 }
