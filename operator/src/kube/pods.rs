@@ -1,6 +1,6 @@
 //! Reads pod statuses, and describes for users what is wrong.
 
-use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodCondition};
 use kube::ResourceExt;
 use serde_json::Value;
 use taffrail_crds::{POD_HASH, ROLE};
@@ -135,10 +135,14 @@ pub fn has_ended(pod: &Pod) -> bool {
     matches!(phase(pod), "Failed" | "Succeeded")
 }
 
-pub fn ready_since(pod: &Pod) -> Option<jiff::Timestamp> {
+/// Returns the condition `Ready` if it is true.
+pub fn ready(pod: &Pod) -> Option<&PodCondition> {
     let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
-    let ready = conditions.find(|one| one.type_ == "Ready" && one.status == "True")?;
-    Some(ready.last_transition_time.as_ref()?.0)
+    conditions.find(|one| one.type_ == "Ready" && one.status == "True")
+}
+
+pub fn ready_since(pod: &Pod) -> Option<jiff::Timestamp> {
+    Some(ready(pod)?.last_transition_time.as_ref()?.0)
 }
 
 /// Time at which the last container terminated.

@@ -429,8 +429,7 @@ impl ObservedMember {
     }
 
     pub fn is_ready(&self) -> bool {
-        let conditions = self.running().and_then(|pod| pod.status.as_ref()?.conditions.as_ref());
-        conditions.is_some_and(|all| all.iter().any(|one| one.type_ == "Ready" && one.status == "True"))
+        self.running().and_then(pods::ready).is_some()
     }
 
     /// Returns whether the member answers, knows a leader, and has a ready pod.

@@ -88,8 +88,8 @@ fn remove_from_list(
     )
 }
 
-/// A working voter goes by choice only when the cluster can count on all that stay. If one of them has failed since the
-/// decision, the removal is called off, so that the rules repair that one and decide again.
+/// Delays the removal of a working voter, for a scale-in or a replacement, while another member has only just become
+/// ready. Cancels it if another member has failed since the decision, so that the rules decide again.
 fn keep_while_needed(observed: &Observed, member: &ObservedMember, leaving: &Leaving) -> Option<Plan> {
     if member.fitness() == Fitness::Down || !matches!(leaving.reason, LeavingReason::ScaleIn | LeavingReason::Replaced)
     {
