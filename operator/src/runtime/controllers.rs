@@ -25,8 +25,8 @@ use super::health::Readiness;
 use super::object_controller::{Guarded, Scope};
 use super::own_clusters::OwnClusters;
 use super::watches::{
-    all, cluster_of, labelled, managed, of_changed_cluster, of_role, of_secret, owner, owner_or_cluster, schedule_of,
-    using_secret,
+    all, cluster_of, essence_of_schedule, labelled, managed, of_changed_cluster, of_role, of_secret, owner,
+    owner_or_cluster, schedule_of, using_secret,
 };
 use crate::access::{self, AccessObject};
 use crate::args::Run;
@@ -70,6 +70,7 @@ pub async fn run(context: Arc<Context>, args: Run, readiness: Readiness, stop: w
         stores.push(own.store);
     }
     background.spawn(update_summaries(context.clone(), deleted));
+    background.spawn(schedule::poll::poll_recorders(context.clone()));
     background.spawn(poll(context.clone(), args.health_interval, senders));
     background.spawn(sweep(context, args.health_interval, known, stores, readiness));
     while let Some(ended) = running.join_next().await {
@@ -129,8 +130,15 @@ fn run_others(scope: &Scope, running: &mut JoinSet<()>, own: &OwnClusters, gone:
     let backups = scope.controller(deleted).watches(managed(), owner::<_, Job>);
     running.spawn(backups.run(own.only(|one: &EtcdBackup| &one.spec.cluster_ref.name, backup::reconcile)));
     let deleted = report_deleted(gone, |one: &EtcdBackupSchedule| &one.spec.template.cluster_ref.name);
+    let outlets = scope.context.outlets.clone();
+    let deleted = move |event: &watcher::Event<Guarded<EtcdBackupSchedule>>| {
+        if let watcher::Event::Delete(DeserializeGuard(Ok(one))) = event {
+            schedule::poll::forget(&outlets, one);
+        }
+        deleted(event);
+    };
     let schedules = scope
-        .controller(deleted)
+        .controller_of_changes(deleted, essence_of_schedule)
         .watches(managed(), owner::<_, Job>)
         .watches(labelled(SCHEDULE), schedule_of);
     running.spawn(schedules.run(own.only(

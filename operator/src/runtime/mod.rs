@@ -5,6 +5,7 @@ mod health;
 mod object_controller;
 mod own_clusters;
 pub mod telemetry;
+mod turns;
 mod watches;
 
 use std::sync::Arc;

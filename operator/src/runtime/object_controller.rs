@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::turns::Turns;
 use crate::error::Error;
 use crate::kube::backoff::{Backoff, chance};
 use crate::kube::kinds::scoped;
@@ -46,7 +47,16 @@ impl Scope {
     /// Returns a controller for all objects of a kind. It also calls `on_event` for each event of them.
     pub fn controller<K: Managed>(
         &self,
+        on_event: impl FnMut(&watcher::Event<Guarded<K>>) + Send + 'static,
+    ) -> ObjectController<K> {
+        self.controller_of_changes(on_event, |_| None)
+    }
+
+    /// Like [`Self::controller`], but a change that leaves the object's `essence` as it was starts no reconcile.
+    pub fn controller_of_changes<K: Managed>(
+        &self,
         mut on_event: impl FnMut(&watcher::Event<Guarded<K>>) + Send + 'static,
+        essence: fn(&Guarded<K>) -> Option<u64>,
     ) -> ObjectController<K> {
         let (store, writer) = reflector::store();
         let (backoff, mut stop) = (Backoff::default(), self.stop.clone());
@@ -62,9 +72,10 @@ impl Scope {
                 }
                 on_event(event);
             })
-            .applied_objects();
+            .applied_objects()
+            .predicate_filter(essence, Default::default());
         let controller = Controller::for_stream(objects, store.clone())
-            .with_config(Config::default().debounce(DEBOUNCE).concurrency(self.concurrency))
+            .with_config(Config::default().debounce(DEBOUNCE))
             .graceful_shutdown_on(async move {
                 let _ = stop.wait_for(|stopped| *stopped).await;
             });
@@ -113,7 +124,7 @@ impl<K: Managed> ObjectController<K> {
     }
 
     /// Runs until the scope's `stop` is true and the running reconciles are finished.
-    pub async fn run<F>(self, reconcile: impl Fn(Arc<K>, Arc<Context>) -> F)
+    pub async fn run<F>(self, reconcile: impl Fn(Arc<K>, Arc<Context>) -> F + Send + Sync + 'static)
     where
         F: Future<Output = Result<Action, Error>> + Send + 'static,
     {
@@ -125,14 +136,20 @@ impl<K: Managed> ObjectController<K> {
             backoff,
         } = self;
         let (context, succeeded) = (scope.context, backoff.clone());
+        let (turns, reconcile) = (Turns::new(scope.concurrency, scope.stop), Arc::new(reconcile));
         let attempt = |guarded: Arc<Guarded<K>>, context: Arc<Context>| {
-            let result = guarded
-                .0
-                .as_ref()
-                .ok()
-                .map(|object| reconcile(Arc::new(object.clone()), context.clone()));
-            let backoff = succeeded.clone();
+            let (turns, reconcile, backoff, store) =
+                (turns.clone(), reconcile.clone(), succeeded.clone(), store.clone());
             async move {
+                let turn = turns.wait().await;
+                // The object may have changed or gone in the meantime.
+                let newest = store.get(&ObjectRef::from_obj(guarded.as_ref()));
+                let (Some(_turn), Some(guarded)) = (turn, newest) else {
+                    return Ok(Action::await_change());
+                };
+                // Boxed, so that an object takes little memory while it waits.
+                let result = guarded.0.as_ref().ok();
+                let result = result.map(|object| Box::pin(reconcile(Arc::new(object.clone()), context.clone())));
                 let Some(result) = result else {
                     if !is_second {
                         report_invalid(&context, &guarded).await;

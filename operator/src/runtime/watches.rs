@@ -1,6 +1,7 @@
 //! Which objects are reconciled when another object changes.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::{Mutex, PoisonError};
 
 use k8s_openapi::api::core::v1::Secret;
@@ -62,6 +63,16 @@ pub fn owner_or_cluster<O: Resource<DynamicType = ()>>(
 /// Returns the schedule that created a backup.
 pub fn schedule_of(backup: &PartialObjectMeta<EtcdBackup>) -> Option<ObjectRef<Guarded<EtcdBackupSchedule>>> {
     named(backup, SCHEDULE)
+}
+
+/// Leaves out how far changes are recorded, which the operator itself writes every minute.
+pub fn essence_of_schedule(schedule: &Guarded<EtcdBackupSchedule>) -> Option<u64> {
+    let mut schedule = schedule.0.as_ref().ok()?.clone();
+    schedule.metadata.resource_version = None;
+    schedule.status.as_mut()?.changes = None;
+    let mut hasher = DefaultHasher::new();
+    hasher.write(&serde_json::to_vec(&schedule).ok()?);
+    Some(hasher.finish())
 }
 
 /// Returns the cluster of a user or role.

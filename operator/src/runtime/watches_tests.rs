@@ -94,3 +94,20 @@ fn jobs_and_backups_trigger_their_owners() {
     let backup = meta_of(json!({"name": "x", "labels": {SCHEDULE: "nightly"}}));
     assert_eq!(schedule_of(&backup).unwrap().name, "nightly");
 }
+
+#[test]
+fn progress_of_the_recorder_alone_starts_no_reconcile() {
+    let essence = |version: &str, cron: &str, status: Value| {
+        let template = json!({"clusterRef": {"name": "demo"}, "target": {"s3": {"bucket": "b"}}});
+        let schedule = json!({"metadata": {"name": "s", "resourceVersion": version},
+            "spec": {"schedule": cron, "template": template}, "status": status});
+        essence_of_schedule(&kube::core::DeserializeGuard(Ok(
+            serde_json::from_value(schedule).unwrap()
+        )))
+        .unwrap()
+    };
+    let before = essence("1", "@daily", json!({}));
+    assert_eq!(before, essence("2", "@daily", json!({"changes": {"revision": 9}})));
+    assert_ne!(before, essence("2", "@hourly", json!({})));
+    assert_ne!(before, essence("2", "@daily", json!({"lastBackup": "b"})));
+}

@@ -47,7 +47,9 @@ pub async fn observe(
     let pods = of_schedule
         .iter()
         .filter(|pod| is_recorder(pod.labels()) && !pods::is_terminating(pod));
-    let stored = match (&deployment, pods.max_by_key(|pod| pod.creation_timestamp())) {
+    let pod = pods.max_by_key(|pod| pod.creation_timestamp());
+    context.outlets.recorders.note(schedule, deployment.as_ref().and(pod));
+    let stored = match (&deployment, pod) {
         (None, _) => None,
         (Some(_), None) => Some(Err("its pod was not created yet".into())),
         (Some(_), Some(pod)) => Some(read_status(context, pod).await),

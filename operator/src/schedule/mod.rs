@@ -8,6 +8,7 @@
 mod changes;
 mod history;
 mod plan;
+pub mod poll;
 mod reconcile;
 mod resources;
 mod retain;

@@ -12,7 +12,7 @@ use super::changes::ObservedRecorder;
 use super::history::{BackupHistory, verified_at};
 use super::resources::{backup, backup_name};
 use crate::cron::Timetable;
-use crate::kube::conditions::{SCHEDULED, SHARED, set, stamp, unset};
+use crate::kube::conditions::{CHANGES_RECORDED, SCHEDULED, SHARED, set, stamp, unset};
 use crate::problem::Problem;
 use crate::state::context::OperatorSettings;
 use crate::state::neighbours::RestoreSources;
@@ -22,6 +22,8 @@ use crate::work::job_result::JobResults;
 /// Maximum time between two reconciles of a schedule, because the status of old backups may change.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 const WORKING: Duration = Duration::from_secs(15);
+/// While all changes are stored. After a little more than a minute, the time in the status is due for an update.
+const RECORDING: Duration = Duration::from_secs(62);
 
 /// Everything that the planner decides from.
 #[derive(Clone)]
@@ -282,10 +284,14 @@ impl ScheduleStatusBuilder<'_> {
     }
 
     fn pause(&self, next: Option<Timestamp>) -> Duration {
-        let busy = !self.status.active.is_empty()
-            || self.state.results.unfinished().next().is_some()
-            || self.state.schedule.spec.record_changes.is_some();
-        let longest = if busy { WORKING } else { PAUSE_MAX };
+        let is_busy = !self.status.active.is_empty() || self.state.results.unfinished().next().is_some();
+        let recorded = self.status.conditions.iter().find(|one| one.type_ == CHANGES_RECORDED);
+        let longest = match recorded {
+            _ if is_busy => WORKING,
+            Some(condition) if condition.status == "True" => RECORDING,
+            _ if self.state.schedule.spec.record_changes.is_some() => WORKING,
+            _ => PAUSE_MAX,
+        };
         let until = next
             .map(|next| next.duration_since(self.state.now))
             .and_then(|span| Duration::try_from(span).ok());

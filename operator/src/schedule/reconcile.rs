@@ -20,6 +20,7 @@ use crate::kube::objects::{create, create_owned, delete, read, run_steps, write_
 use crate::names::ObjectNames;
 use crate::state::context::Context;
 use crate::state::neighbours::{Reading, location};
+use crate::state::recorders::schedule_key;
 use crate::work::job::JobApi;
 use crate::work::job_result::JobResults;
 use crate::work::needs::{self, Need};
@@ -70,12 +71,11 @@ fn show_recorded(context: &Context, state: &ScheduleState, planned: &SchedulePla
         .and_then(changes::complete_until);
     let complete_until = complete_until.or_else(|| Some(state.schedule.creation_timestamp()?.0));
     let complete_until = complete_until.filter(|_| is_running && state.schedule.spec.record_changes.is_some());
-    let key = (
-        state.schedule.namespace().unwrap_or_default(),
-        state.schedule.spec.template.cluster_ref.name.clone(),
-    );
-    let metrics = &context.outlets.metrics;
-    metrics.set_recorded_changes(key, &state.schedule.name_any(), complete_until);
+    let (cluster, name) = schedule_key(&state.schedule);
+    context
+        .outlets
+        .metrics
+        .set_recorded_changes(cluster, &name, complete_until);
 }
 
 /// Applies the step. Reports a rejection by the API server in the status, because otherwise nobody would notice the

@@ -13,6 +13,7 @@ use super::fleet::Fleet;
 use super::metrics::Metrics;
 use super::neighbours::Neighbours;
 use super::poller::Watchlist;
+use super::recorders::Recorders;
 use super::refusals::Refusals;
 use crate::defaults::{MemberDefaults, without_user_ids};
 use crate::kube::events::EventRecorder;
@@ -44,6 +45,7 @@ pub struct Outlets {
     pub access_locks: AccessLocks,
     /// Other schedules and clusters, as each schedule needs them.
     pub neighbours: Neighbours,
+    pub recorders: Recorders,
 }
 
 impl Outlets {
@@ -52,6 +54,7 @@ impl Outlets {
         self.watchlist.forget(key);
         self.refusals.forget(key);
         self.fleet.forget(key);
+        self.recorders.forget(key);
         self.metrics.forget(&key.0, &key.1);
     }
 }

@@ -236,6 +236,14 @@ impl Metrics {
         };
     }
 
+    /// Like [`Self::set_recorded_changes`], but only moves a time forward that is still shown.
+    pub fn advance_recorded_changes(&self, cluster: &(String, String), schedule: &str, complete_until: Timestamp) {
+        let key = (ChangesCompleteUntil, vec![("schedule", schedule.to_owned())]);
+        if let Some(shown) = self.clusters.lock().get_mut(cluster).and_then(|all| all.get_mut(&key)) {
+            *shown = complete_until.as_second().max(*shown);
+        }
+    }
+
     pub fn backup_failed(&self, namespace: &str, cluster: &str, reason: &str) {
         let labels = vec![("reason", reason.to_owned())];
         self.clusters.add(namespace, cluster, BackupFailures, labels, 1);

@@ -6,4 +6,5 @@ pub mod fleet;
 pub mod metrics;
 pub mod neighbours;
 pub mod poller;
+pub mod recorders;
 pub mod refusals;

@@ -24,6 +24,8 @@ pub struct State {
     pub facts: Option<MemberFacts>,
     /// The member list that every member reports.
     pub listed: Option<MemberList>,
+    /// What every pod answers at `/status`.
+    pub status_page: Option<String>,
 }
 
 impl FakeAuth {
@@ -72,6 +74,10 @@ impl Etcd for FakeAuth {
     async fn listed(&self, _: &EtcdSession) -> EtcdResult<MemberList> {
         let listed = self.state().listed.clone();
         listed.ok_or_else(|| EtcdError::Unreachable("gone".into()))
+    }
+    async fn status_page(&self, _: &str) -> EtcdResult<String> {
+        let page = self.state().status_page.clone();
+        page.ok_or_else(|| EtcdError::Unreachable("gone".into()))
     }
     /// Needs no credentials, as in etcd.
     async fn auth_enabled(&self, _: &EtcdSession) -> EtcdResult<bool> {
