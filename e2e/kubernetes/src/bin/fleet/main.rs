@@ -25,7 +25,7 @@ pub struct Arguments {
     /// Members of each.
     #[arg(long, default_value_t = 3)]
     pub replicas: usize,
-    /// Put all into one namespace, and measure again with schedules that record changes.
+    /// Put all into one namespace, and give each a schedule that records changes.
     #[arg(long)]
     pub backups: bool,
     /// Process ID of the operator.

@@ -1,7 +1,8 @@
 //! Creates the clusters, waits until they are ready, and measures.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::fs::File;
+use std::io::{Seek, SeekFrom};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -48,11 +49,10 @@ pub async fn run(arguments: &Arguments, fakes: &FakeMembers, client: Client) -> 
         start.elapsed().as_secs()
     );
     wait_until_ready(arguments, &statuses, start).await?;
-    measure_idle(arguments).await?;
     if arguments.backups {
         crate::backups::schedule(&client, &key(arguments, 0).0).await?;
-        measure_idle(arguments).await?;
     }
+    measure_idle(arguments).await?;
     measure_failures(arguments, fakes, &statuses).await
 }
 
@@ -169,31 +169,31 @@ async fn wait_until_ready(arguments: &Arguments, statuses: &ClusterStatuses, sta
 }
 
 async fn measure_idle(arguments: &Arguments) -> Result<()> {
-    let (cpu_us, calls) = (process::cpu_us(arguments.operator)?, count_requests(&arguments.audit)?);
-    tokio::time::sleep(Duration::from_secs(arguments.rest_seconds)).await;
-    let (cpu_us_after, calls_after) = (process::cpu_us(arguments.operator)?, count_requests(&arguments.audit)?);
+    let rest = Duration::from_secs(arguments.rest_seconds);
+    // Reconciles are still queued.
+    tokio::time::sleep(rest).await;
+    let (cpu_us, mut audit) = (process::cpu_us(arguments.operator)?, File::open(&arguments.audit)?);
+    audit.seek(SeekFrom::End(0))?;
+    tokio::time::sleep(rest).await;
+    let (cpu_us_after, calls) = (process::cpu_us(arguments.operator)?, count_requests(audit)?);
     let minutes = arguments.rest_seconds as f64 / 60.0;
-    let count = |calls: &BTreeMap<String, u64>| calls.values().sum::<u64>();
     println!(
         "AT_REST resident_mib={:.0} peak_mib={:.0} cpu_cores={:.3} api_calls_per_minute={:.0}",
         process::rss_mib(arguments.operator)?,
         process::peak_rss_mib(arguments.operator)?,
         (cpu_us_after - cpu_us) / US_PER_SECOND / arguments.rest_seconds as f64,
-        (count(&calls_after) - count(&calls)) as f64 / minutes,
+        calls.values().sum::<u64>() as f64 / minutes,
     );
-    for (what, number) in calls_after {
-        let number = number - calls.get(&what).copied().unwrap_or_default();
-        if number > 0 {
-            println!("  {:8.1} a minute: {what}", number as f64 / minutes);
-        }
+    for (what, number) in calls {
+        println!("  {:8.1} a minute: {what}", number as f64 / minutes);
     }
     Ok(())
 }
 
-/// Returns the number of requests so far by verb and resource.
-fn count_requests(audit: &Path) -> Result<BTreeMap<String, u64>> {
+/// Returns the number of requests in the rest of the file by verb and resource.
+fn count_requests(audit: File) -> Result<BTreeMap<String, u64>> {
     let mut calls = BTreeMap::new();
-    for line in std::fs::read_to_string(audit)?.lines() {
+    for line in std::io::read_to_string(audit)?.lines() {
         let Ok(event) = serde_json::from_str::<Value>(line) else {
             continue;
         };
