@@ -4,6 +4,7 @@ use std::fs::read_to_string;
 use std::path::Path;
 
 use taffrail_store::Options;
+use taffrail_store::backup::RestoreOptions;
 
 /// With less, every read would go to the disk, and tables would be tiny.
 const BYTES_MIN: u64 = 64 << 20;
@@ -20,6 +21,14 @@ impl MemoryLimit {
         let bytes = given_bytes.or_else(|| limit_of_system(Path::new("/")));
         Self {
             bytes: bytes.unwrap_or(u64::MAX).max(BYTES_MIN),
+        }
+    }
+
+    /// The rest is for what the restore writes. The limit of a container includes the files that it has in memory.
+    pub fn restore_options(self) -> RestoreOptions {
+        RestoreOptions {
+            cached_bytes_max: self.bytes / 2,
+            ..RestoreOptions::default()
         }
     }
 

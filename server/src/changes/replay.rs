@@ -17,6 +17,7 @@ use taffrail_store::{Applied, Applier, Entry, Options, Position, ROOT, Store};
 
 use crate::commands::snapshot::write_snapshot;
 use crate::config::{ETCD_VERSION, storage_version_of};
+use crate::memory::MemoryLimit;
 
 const BATCH_REQUESTS_MAX: usize = 512;
 /// For a lease that was revoked before its TTL was recorded.
@@ -52,7 +53,7 @@ impl Replay {
         eprintln!("reading {} ...", self.snapshot.display());
         let options = RestoreOptions {
             skip_hash_check: self.skip_hash_check,
-            ..RestoreOptions::default()
+            ..MemoryLimit::new(None).restore_options()
         };
         let dir = work.path().join("store");
         backup::restore(&self.snapshot, &dir, &options, None)?;

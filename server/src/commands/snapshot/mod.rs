@@ -15,6 +15,8 @@ use taffrail_store::{HashKv, Options, RangeError, Store};
 
 use print::OutputFormat;
 
+use crate::memory::MemoryLimit;
+
 pub use save::{save_to, write_snapshot};
 
 #[derive(Subcommand)]
@@ -61,7 +63,7 @@ fn hashkv(file: &Path, revision: i64, format: OutputFormat) -> Result<()> {
     let dir = folder.path().join("store");
     let options = RestoreOptions {
         skip_hash_check: true,
-        ..RestoreOptions::default()
+        ..MemoryLimit::new(None).restore_options()
     };
     eprintln!("reading {} ...", file.display());
     backup::restore(file, &dir, &options, None)?;

@@ -11,6 +11,7 @@ use taffrail_store::backup::{self, RestoreOptions, RestoreSummary};
 use crate::commands::offline::NewClusterArgs;
 use crate::config::peers;
 use crate::data_dir;
+use crate::memory::MemoryLimit;
 
 #[derive(Args)]
 pub struct Restore {
@@ -47,6 +48,7 @@ impl Restore {
             bump_revision: self.bump_revision,
             mark_compacted: self.mark_compacted,
             skip_hash_check: self.skip_hash_check,
+            ..MemoryLimit::new(None).restore_options()
         };
         let assignment = self.new_cluster.assignment()?;
         let (position, membership) = first_membership(&peers(&assignment.initial_members))?;

@@ -10,10 +10,12 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::open::{Backup, OpenBackupError};
-use crate::{LoadMeta, OpenError, Options, Position, StoreFailure};
+use crate::{LoadMeta, OpenError, Options, Position, StoreFailure, sort};
 
 /// The revision of an empty store.
 const FIRST_REVISION: i64 = 1;
+/// From a file that is in memory, a larger value is read again faster than it is sorted.
+const CACHED_SORTED_BYTES_MAX: usize = 2 << 10;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RestoreOptions {
@@ -23,6 +25,8 @@ pub struct RestoreOptions {
     pub mark_compacted: bool,
     /// Accepts a file with a missing or wrong checksum.
     pub skip_hash_check: bool,
+    /// How much of the file the operating system can keep in memory. This changes only how long the restore takes.
+    pub cached_bytes_max: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -75,6 +79,7 @@ pub fn restore(
         bump_revision,
         mark_compacted,
         skip_hash_check,
+        cached_bytes_max,
     } = *options;
     if mark_compacted != (bump_revision > 0) {
         return Err(RestoreError::HalfBump);
@@ -97,7 +102,7 @@ pub fn restore(
         membership: base.map(|base| (base.position, base.membership)),
         ..LoadMeta::default()
     };
-    load_beside(&backup, store_dir, meta)
+    load_beside(&backup, store_dir, meta, backup.data_bytes() <= cached_bytes_max)
 }
 
 /// Like [`restore`], but without founding a cluster: the state keeps the position in its own log.
@@ -109,7 +114,7 @@ pub(super) fn load_backup(backup: &Backup, dir: &Path, position: Position) -> Re
         position,
         ..LoadMeta::default()
     };
-    load_beside(backup, dir, meta)
+    load_beside(backup, dir, meta, false)
 }
 
 fn check_empty(dir: &Path) -> Result<(), RestoreError> {
@@ -138,7 +143,7 @@ fn bumped(from: i64, by: u64) -> Result<i64, RestoreError> {
 
 /// Builds the store under a temporary name first, so that an interrupted restore is never mistaken for a complete one.
 /// Leases, alarms, users and roles come from the file.
-fn load_beside(backup: &Backup, dir: &Path, meta: LoadMeta) -> Result<RestoreSummary, RestoreError> {
+fn load_beside(backup: &Backup, dir: &Path, meta: LoadMeta, is_cached: bool) -> Result<RestoreSummary, RestoreError> {
     let meta = LoadMeta {
         leases: backup.leases()?,
         alarms: backup.alarms()?,
@@ -156,7 +161,7 @@ fn load_beside(backup: &Backup, dir: &Path, meta: LoadMeta) -> Result<RestoreSum
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(RestoreError::Folder(error)),
         _ => {}
     }
-    summary.records = load(backup, &unfinished, &meta)?;
+    summary.records = load(backup, &unfinished, &meta, is_cached)?;
     put_in_place(&unfinished, dir).map_err(RestoreError::Folder)?;
     Ok(summary)
 }
@@ -170,20 +175,25 @@ fn put_in_place(unfinished: &Path, dir: &Path) -> io::Result<()> {
     File::open(parent)?.sync_all()
 }
 
-fn load(backup: &Backup, dir: &Path, meta: &LoadMeta) -> Result<u64, RestoreError> {
+fn load(backup: &Backup, dir: &Path, meta: &LoadMeta, is_cached: bool) -> Result<u64, RestoreError> {
+    let options = Options::default();
+    let sorted_bytes_max = match is_cached {
+        true => CACHED_SORTED_BYTES_MAX,
+        false => sort::block_bytes(options.sort_bytes),
+    };
     // The loader of the store can only return errors of the store, so an error of the file is remembered here.
     let mut failed = None;
     let records = backup.located_records()?.filter_map(|located| match located {
         // etcd's tool marks a raised revision with a record that has no key. It contains nothing but its revision.
-        Ok(located) => (!located.0.kv.key.is_empty()).then_some(Ok(located)),
+        Ok((stored, _)) if stored.kv.key.is_empty() => None,
+        Ok((stored, _)) if stored.kv.value.len() <= sorted_bytes_max => Some(Ok((stored, None))),
+        Ok(located) => Some(Ok(located)),
         Err(error) => {
             failed = Some(error);
             Some(Err(StoreFailure::Damaged("snapshot".to_owned())))
         }
     });
-    let loaded = crate::load::load(dir, &Options::default(), meta, records, &|place| {
-        backup.read_again(place)
-    });
+    let loaded = crate::load::load(dir, &options, meta, records, &|place| backup.read_again(place));
     match failed {
         Some(error) => Err(error.into()),
         None => Ok(loaded?),

@@ -301,7 +301,7 @@ fn a_bumped_restore_keeps_only_what_is_current() {
     let options = RestoreOptions {
         bump_revision: 1_000,
         mark_compacted: true,
-        skip_hash_check: false,
+        ..RestoreOptions::default()
     };
     let (summary, store, _folder) = restored(save(&sample()).path(), options).unwrap();
     assert_eq!(
@@ -318,14 +318,14 @@ fn bumping_the_revision_requires_marking_it_compacted() {
         let options = RestoreOptions {
             bump_revision,
             mark_compacted,
-            skip_hash_check: false,
+            ..RestoreOptions::default()
         };
         assert!(matches!(restored(saved.path(), options), Err(RestoreError::HalfBump)));
     }
     let options = RestoreOptions {
         bump_revision: u64::MAX,
         mark_compacted: true,
-        skip_hash_check: false,
+        ..RestoreOptions::default()
     };
     assert!(matches!(
         restored(saved.path(), options),
@@ -413,9 +413,17 @@ fn large_values_are_restored_from_their_place_in_the_file() {
         put(2_000, "z", 2_000, 1, &large("a"), 0),
         put(2_001, "y", 2_001, 1, &large("b"), 7),
         put(2_002, "z", 2_000, 2, &large("c"), 0),
+        put(2_003, "y", 2_001, 2, &"d".repeat(5_000), 7),
     ]);
-    let (_, store, _folder) = restored(save(&source).path(), RestoreOptions::default()).unwrap();
-    let view = store.view();
-    assert!(view.revisions(2_002).unwrap().map(Result::unwrap).eq(source.records));
-    assert!(view.lease_keys(7).unwrap().contains(&"y".into()));
+    for cached_bytes_max in [0, u64::MAX] {
+        let options = RestoreOptions {
+            cached_bytes_max,
+            ..RestoreOptions::default()
+        };
+        let (_, store, _folder) = restored(save(&source).path(), options).unwrap();
+        let view = store.view();
+        let revisions = Vec::from_iter(view.revisions(2_003).unwrap().map(Result::unwrap));
+        assert!(revisions == source.records);
+        assert!(view.lease_keys(7).unwrap().contains(&"y".into()));
+    }
 }

@@ -91,7 +91,7 @@ impl Store {
     }
 }
 
-/// Like [`Store::load`], but large values are not sorted if they can be read again. Returns how many revisions are kept.
+/// Like [`Store::load`], but values that can be read again are not sorted. Returns how many revisions are kept.
 pub(crate) fn load(
     dir: &Path,
     options: &Options,
@@ -164,11 +164,7 @@ fn sort_by_key(
             return Err(damaged("snapshot", &format!("key of {} bytes", kv.key.len())));
         }
         encoded.clear();
-        version::encode(
-            &stored,
-            place.filter(|_| kv.value.len() > scratch.block_bytes()),
-            &mut encoded,
-        );
+        version::encode(&stored, place, &mut encoded);
         sorter.push(&history::key(&kv.key, *revision), &encoded)?;
     }
     sorter.finish()

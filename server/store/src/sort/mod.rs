@@ -20,7 +20,7 @@ use buffer::RowBuffer;
 use run::Run;
 
 pub(crate) use buffer::FirstRows;
-pub(crate) use scratch::Scratch;
+pub(crate) use scratch::{Scratch, block_bytes};
 
 pub(crate) type SortedRows = Box<dyn Iterator<Item = Row>>;
 

@@ -17,6 +17,11 @@ pub(crate) struct Scratch {
 /// Deletes the file when it is dropped.
 pub(super) struct ScratchFile(PathBuf);
 
+/// Runs are read in blocks of this size. So it is no slower to read a larger value from where it is, without sorting it.
+pub(crate) fn block_bytes(sort_bytes: usize) -> usize {
+    sort_bytes / 1024
+}
+
 impl Scratch {
     /// Deletes what a crash has left. No other process may use the state in `dir`.
     pub(crate) fn open(dir: &Path, sort_bytes: usize) -> io::Result<Self> {
@@ -29,10 +34,8 @@ impl Scratch {
         })
     }
 
-    /// Runs are read in blocks of this size. So it is no slower to read a larger value from where it is, without
-    /// sorting it.
     pub(crate) fn block_bytes(&self) -> usize {
-        self.sort_bytes / 1024
+        block_bytes(self.sort_bytes)
     }
 
     pub(super) fn create(&self) -> io::Result<(ScratchFile, File)> {
