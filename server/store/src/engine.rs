@@ -1,8 +1,8 @@
 //! The storage engine: one fjall database with four keyspaces.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use fjall::{AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOpt
 use crate::journal::{self, CutJournal};
 use crate::memtables::MemtableLimits;
 use crate::merger::{self, Merger};
-use crate::mvcc::EmptySpans;
+use crate::mvcc::{EmptySpans, RecentRecords};
 use crate::room::{DiskCheck, MergeGate, WaitForRoom};
 use crate::schema::{history, revision};
 use crate::snapshots::{OpenSnapshots, Snapshot};
@@ -41,6 +41,7 @@ pub(crate) struct Engine {
     pub(crate) history: Keyspace,
     pub(crate) system: Keyspace,
     pub(crate) memtables: MemtableLimits,
+    recent: Mutex<RecentRecords>,
     snapshots: OpenSnapshots,
     pub(crate) scratch: Scratch,
     pub(crate) empty_spans: EmptySpans,
@@ -119,6 +120,7 @@ impl Engine {
             history,
             system,
             memtables,
+            recent: Mutex::new(RecentRecords::new(options.recent_records_bytes)),
             snapshots: OpenSnapshots::default(),
             scratch: Scratch::open(&state_dir.path(), options.sort_bytes)?,
             empty_spans: EmptySpans::default(),
@@ -151,6 +153,11 @@ impl Engine {
 
     pub(crate) fn snapshot(&self) -> Snapshot {
         self.snapshots.open(&self.database)
+    }
+
+    /// Empty while the writer has borrowed it.
+    pub(crate) fn recent(&self) -> MutexGuard<'_, RecentRecords> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn keyspaces(&self) -> [&Keyspace; 4] {

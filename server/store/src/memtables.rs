@@ -95,6 +95,16 @@ impl Engine {
         Ok(())
     }
 
+    /// Lets the engine write all memtables, without waiting for it. Does nothing if it is busy or short of disk space.
+    pub(crate) fn seal_all_memtables(&self) -> Result<(), StoreFailure> {
+        if !self.memtables.any_sealed() && self.check_spare_room(0).is_ok() {
+            for (keyspace, _) in &self.memtables.keyspaces {
+                keyspace.rotate_memtable()?;
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if the engine writes no tables although it should. It reports errors, but not that it waits for itself.
     /// Call this once a second.
     pub(crate) fn check_progress(&self) -> Result<(), StoreFailure> {
@@ -154,6 +164,34 @@ mod tests {
         let bytes = engine.forget_unread_versions().unwrap();
         assert!(bytes <= 32 * MIB, "{bytes} bytes of 200 MB are still in memory");
         assert_eq!(old.range(&RangeRequest::new("1", "")).unwrap().kvs[0].version, 1);
+    }
+
+    #[test]
+    fn the_memory_of_a_burst_is_given_back_once_writes_are_few() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = Options {
+            recent_records_bytes: 8 * MIB,
+            ..Options::default()
+        };
+        let (store, mut applier) = Store::open(dir.path(), &options).unwrap();
+        let engine = store.shared().newest().engine.clone();
+        let mut is_cached_after = |indexes: std::ops::Range<u64>| {
+            applier.apply(&Vec::from_iter(indexes.map(put))).unwrap();
+            store.release_idle_memory().unwrap();
+            engine.recent().get(b"1").is_some()
+        };
+        assert!(is_cached_after(1..51));
+        assert!(is_cached_after(51..61));
+        assert!(engine.database.write_buffer_size() > MIB);
+        assert!(!is_cached_after(61..63));
+        while engine.memtables.any_sealed() {
+            thread::yield_now();
+        }
+        assert!(!is_cached_after(63..64));
+        assert!(engine.forget_unread_versions().unwrap() < MIB);
+        assert!(is_cached_after(64..102));
+        let newest = store.view().range(&RangeRequest::new("1", "")).unwrap();
+        assert_eq!(newest.kvs[0].version, 3);
     }
 
     #[test]

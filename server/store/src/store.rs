@@ -260,6 +260,15 @@ impl Store {
         }
     }
 
+    /// Gives back the memory that a burst of writes has left, if there were few since the last call. Returns whether it
+    /// did.
+    pub fn release_idle_memory(&self) -> Result<bool, StoreFailure> {
+        let engine = &self.shared.newest().engine;
+        // Freed without the lock, which the applier needs.
+        let idle = engine.recent().take_if_idle();
+        idle.map_or(Ok(false), |_| engine.seal_all_memtables().map(|()| true))
+    }
+
     /// Fails if the engine can no longer write, which callers that wait for it would not notice. Call this once a
     /// second. Blocks briefly.
     pub fn check_alive(&self) -> Result<(), StoreFailure> {

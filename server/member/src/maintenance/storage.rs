@@ -1,5 +1,6 @@
 //! Timed tasks for the store, which has no clock: detects that the storage engine has stopped, and releases old states.
 
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -7,11 +8,14 @@ use taffrail_store::{DiskCheck, DiskRoom, WeakStore};
 use tokio::sync::watch;
 
 use crate::Member;
+use crate::watch::Hub;
 
 /// Short enough that fast writes cannot use up the reserved disk space between two checks.
 const DISK_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Each check of the engine may cost an fsync. The disk is checked at least as often.
 const ENGINE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Longer than the ten seconds after which Kubernetes renews the lease of a node, so that these keys count as in use.
+const IDLE_MEMORY_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// Cached pages are released after this time. A client that lists keys page by page asks for the next page sooner;
 /// otherwise the page is read from history.
 const PAGES_UNUSED_MAX: Duration = Duration::from_secs(60);
@@ -32,8 +36,11 @@ pub(super) fn spawn(member: &Member) {
     tokio::spawn(release_pages(member.clone()));
     let (store, watched) = (member.0.store.downgrade(), member.0.maintenance.failure.clone());
     let disk_room = member.0.maintenance.disk_room.clone();
+    let hub = Arc::downgrade(&member.0.listener.hub);
     let spawned = thread::Builder::new().name("store-watch".into()).spawn(move || {
-        monitor_store(&store, &disk_room, |cause| drop(watched.send_replace(Some(cause))));
+        monitor_store(&store, &hub, &disk_room, |cause| {
+            drop(watched.send_replace(Some(cause)))
+        });
         abort_if_open(&store);
     });
     if let Err(error) = spawned {
@@ -56,16 +63,26 @@ fn abort_if_open(store: &WeakStore) {
 /// Checks the disk and the storage engine. If the engine's workers have failed, threads that wait for them get no
 /// error. One of them may be the apply thread: the member would remain leader and answer no requests. The check has its
 /// own thread, because it may take as long as an fsync and all threads of tokio may be blocked.
-fn monitor_store(store: &WeakStore, disk_room: &watch::Sender<DiskRoom>, fail: impl FnOnce(String)) {
+fn monitor_store(store: &WeakStore, hub: &Weak<Hub>, disk_room: &watch::Sender<DiskRoom>, fail: impl FnOnce(String)) {
     let mut pause = DISK_CHECK_INTERVAL_MIN;
-    let mut since_engine_check = Duration::ZERO;
+    let (mut since_engine_check, mut since_memory_check) = (Duration::ZERO, Duration::ZERO);
     loop {
         thread::sleep(pause);
         since_engine_check += pause;
+        since_memory_check += pause;
         let Some(store) = store.upgrade() else { return };
         if let Ok(DiskCheck { room: now, lasts }) = store.check_disk() {
             disk_room.send_if_modified(|room| std::mem::replace(room, now) != now);
             pause = lasts.clamp(DISK_CHECK_INTERVAL_MIN, ENGINE_CHECK_INTERVAL);
+        }
+        if since_memory_check >= IDLE_MEMORY_CHECK_INTERVAL {
+            since_memory_check = Duration::ZERO;
+            match (store.release_idle_memory(), hub.upgrade()) {
+                // Events share their values with the store's memory.
+                (Ok(true), Some(hub)) => hub.release_recent(),
+                (Ok(_), _) => {}
+                (Err(failure), _) => return fail(failure.to_string()),
+            }
         }
         if since_engine_check >= ENGINE_CHECK_INTERVAL {
             since_engine_check = Duration::ZERO;
@@ -117,12 +134,13 @@ mod tests {
         let (watched, again) = (store.downgrade(), store.downgrade());
         let disk_room = watch::Sender::new(DiskRoom::Enough);
         let room = disk_room.clone();
-        let watching = thread::spawn(move || monitor_store(&watched, &room, |cause| failures.send(cause).unwrap()));
+        let watching =
+            thread::spawn(move || monitor_store(&watched, &Weak::new(), &room, |cause| failures.send(cause).unwrap()));
         assert!(store.clean().is_err());
         let cause = cause.recv_timeout(Duration::from_secs(60)).unwrap();
         assert!(cause.contains("has stopped writing"), "{cause}");
         watching.join().unwrap();
         drop((store, applier));
-        monitor_store(&again, &disk_room, |cause| panic!("{cause}"));
+        monitor_store(&again, &Weak::new(), &disk_room, |cause| panic!("{cause}"));
     }
 }

@@ -90,6 +90,15 @@ impl Hub {
         self.lock().recent.compact(floor);
     }
 
+    /// Frees the events in memory. Watchers that still need them read history.
+    pub fn release_recent(&self) {
+        let mut live = self.lock();
+        let empty = RecentRevisions::new(live.revision, RECENT_BYTES_MAX);
+        let released = std::mem::replace(&mut live.recent, empty);
+        // The lock first, because the apply thread may wait for it.
+        drop((live, released));
+    }
+
     /// Called when a snapshot has replaced the state. All watchers read the skipped revisions from history.
     pub fn skip_to(&self, revision: i64) {
         let mut live = self.lock();
@@ -160,4 +169,21 @@ impl LiveWatchers {
 
 fn revision_of(event: &Event) -> Option<i64> {
     event.kv.as_ref().map(|kv| kv.mod_revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::Fixture;
+
+    #[test]
+    fn released_events_are_read_from_history_and_later_ones_from_memory() {
+        let mut fixture = Fixture::new();
+        let hub = fixture.listener.hub.clone();
+        let in_memory = |from| hub.lock().recent.since(from, usize::MAX).map(|changes| changes.len());
+        fixture.put("a", "revision 2");
+        assert_eq!(in_memory(2), Some(1));
+        hub.release_recent();
+        fixture.put("a", "revision 3");
+        assert_eq!((in_memory(2), in_memory(3)), (None, Some(1)));
+    }
 }

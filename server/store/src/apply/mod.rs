@@ -68,6 +68,7 @@ impl Applier {
         after_each: &mut dyn FnMut(&Entry, &Applied),
     ) -> Result<Vec<Applied>, StoreFailure> {
         self.begin()?;
+        self.writer.swap_recent();
         // Answers are large: `collect` would move them each time the list grows.
         let mut applied = Vec::with_capacity(entries.len());
         for entry in entries {
@@ -76,6 +77,7 @@ impl Applier {
             applied.push(done);
         }
         self.writer.commit()?;
+        self.writer.swap_recent();
         self.failed = false;
         Ok(applied)
     }

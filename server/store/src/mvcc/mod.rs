@@ -43,6 +43,7 @@ pub(crate) use key_range::KeyRange;
 pub(crate) use overlay::{Overlay, Row, Rows};
 pub(crate) use paged_states::PagedStates;
 pub(crate) use range::{check_revision, range, range_in_txn, reads_at_most};
+pub(crate) use recent::RecentRecords;
 pub(crate) use revisions::{extents, revisions};
 pub(crate) use unwritten::unwritten;
 pub(crate) use write::{Change, Writer, delete_bytes, version_bytes};

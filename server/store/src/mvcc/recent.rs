@@ -12,6 +12,8 @@ use crate::schema::record::Record;
 /// Approximate size of an entry besides key and record: its slot, its number in the table, and the headers of two
 /// reference-counted slices.
 const ENTRY_OVERHEAD_BYTES: usize = 144;
+/// With more entries than this for each write between two checks, most of them are left over from a burst.
+const ENTRIES_PER_WRITE_MAX: usize = 10;
 
 /// Evicts with the CLOCK algorithm: if the cache is full, it evicts entries that were not written again since the hand
 /// last passed them. So keys that fit are never evicted, and keys written often outlive those written once.
@@ -27,6 +29,8 @@ pub(crate) struct RecentRecords {
     slots: Vec<Option<Slot>>,
     free: Vec<usize>,
     hand: usize,
+    /// Since the last call of [`Self::take_if_idle`].
+    writes: usize,
 }
 
 struct Slot {
@@ -51,7 +55,16 @@ impl RecentRecords {
             slots: Vec::new(),
             free: Vec::new(),
             hand: 0,
+            writes: 0,
         }
+    }
+
+    /// Empties the cache if it is large and was hardly used since the last call, and returns what it had. All or
+    /// nothing, because its records are scattered over the allocator's pages, and each keeps one from being returned.
+    pub(crate) fn take_if_idle(&mut self) -> Option<Self> {
+        let is_idle = std::mem::take(&mut self.writes) < self.slot_of.len() / ENTRIES_PER_WRITE_MAX;
+        let empty = Self::new(self.bytes_max as u64);
+        (is_idle && self.bytes > self.bytes_max / 4).then(|| std::mem::replace(self, empty))
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Record> {
@@ -65,6 +78,7 @@ impl RecentRecords {
     }
 
     pub(crate) fn insert(&mut self, key: &Bytes, record: Record) {
+        self.writes += 1;
         let bytes = entry_bytes(key, &record);
         if bytes > self.bytes_max {
             self.remove(key);

@@ -25,6 +25,7 @@ pub(crate) use versions::{delete_bytes, version_bytes};
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     committed: Arc<Pinned>,
+    /// The engine's, while a batch is applied.
     recent: RecentRecords,
     pending: Pending,
 }
@@ -33,11 +34,10 @@ impl Writer {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         let committed = shared.newest();
         let pending = Pending::new(committed.state.clone(), 0);
-        let recent = RecentRecords::new(shared.options().recent_records_bytes);
         Self {
             shared,
             committed,
-            recent,
+            recent: RecentRecords::new(0),
             pending,
         }
     }
@@ -45,6 +45,11 @@ impl Writer {
     /// Returns a writer for the current state of the store, without pending changes.
     pub(crate) fn reopened(&self) -> Self {
         Self::new(self.shared.clone())
+    }
+
+    /// Borrows the engine's cache, or gives it back. Keys may only be written while it is borrowed.
+    pub(crate) fn swap_recent(&mut self) {
+        std::mem::swap(&mut self.recent, &mut self.committed.engine.recent());
     }
 
     pub(crate) fn state(&self) -> &State {
