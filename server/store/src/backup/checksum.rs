@@ -22,7 +22,7 @@ pub fn has_checksum(file_bytes: u64) -> bool {
 pub type Checksum = [u8; CHECKSUM_BYTES as usize];
 
 /// Returns the checksum at the end of `file` and the checksum of the data before it. Reads the whole file.
-pub fn checksums(file: &mut File) -> io::Result<(Checksum, Checksum)> {
+pub fn checksums(mut file: &File) -> io::Result<(Checksum, Checksum)> {
     let data_bytes = file.metadata()?.len().saturating_sub(CHECKSUM_BYTES);
     let mut expected = [0; CHECKSUM_BYTES as usize];
     file.read_exact_at(&mut expected, data_bytes)?;

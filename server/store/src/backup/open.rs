@@ -43,6 +43,18 @@ fn hex(checksum: &Checksum) -> String {
     checksum.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// Reads the whole file and verifies its checksum.
+pub(super) fn check(file: &File) -> Result<(), OpenBackupError> {
+    let file_bytes = file.metadata().map_err(OpenBackupError::Open)?.len();
+    if !checksum::has_checksum(file_bytes) {
+        return Err(OpenBackupError::NoChecksum);
+    }
+    match checksum::checksums(file).map_err(OpenBackupError::Open)? {
+        (expected, found) if expected != found => Err(OpenBackupError::WrongChecksum { expected, found }),
+        _ => Ok(()),
+    }
+}
+
 /// An open snapshot file of Taffrail, or of etcd 3.4 or newer.
 pub struct Backup {
     reader: BoltReader,
@@ -57,19 +69,12 @@ impl Backup {
 
     /// Reads the whole file, verifies its checksum and opens it.
     pub fn open_checked(path: &Path) -> Result<Self, OpenBackupError> {
-        let mut file = File::open(path).map_err(OpenBackupError::Open)?;
-        let file_bytes = file.metadata().map_err(OpenBackupError::Open)?.len();
-        if !checksum::has_checksum(file_bytes) {
-            return Err(OpenBackupError::NoChecksum);
-        }
-        let (expected, found) = checksum::checksums(&mut file).map_err(OpenBackupError::Open)?;
-        if expected != found {
-            return Err(OpenBackupError::WrongChecksum { expected, found });
-        }
+        let file = File::open(path).map_err(OpenBackupError::Open)?;
+        check(&file)?;
         Self::from_file(file)
     }
 
-    fn from_file(file: File) -> Result<Self, OpenBackupError> {
+    pub(super) fn from_file(file: File) -> Result<Self, OpenBackupError> {
         let reader = BoltReader::open(file)?;
         let buckets = reader.buckets()?;
         Ok(Self { reader, buckets })

@@ -5,12 +5,15 @@
 
 use std::fs::File;
 use std::io;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use bytes::Bytes;
 
-use super::open::{Backup, OpenBackupError};
-use crate::{LoadMeta, OpenError, Options, Position, StoreFailure, sort};
+use super::checksum::has_checksum;
+use super::open::{Backup, OpenBackupError, check};
+use crate::{LoadMeta, OpenError, Options, Position, StoreFailure, sort, state_dir};
 
 /// The revision of an empty store.
 const FIRST_REVISION: i64 = 1;
@@ -75,34 +78,48 @@ pub fn restore(
     options: &RestoreOptions,
     base: Option<ClusterStart>,
 ) -> Result<RestoreSummary, RestoreError> {
-    let RestoreOptions {
-        bump_revision,
-        mark_compacted,
-        skip_hash_check,
-        cached_bytes_max,
-    } = *options;
-    if mark_compacted != (bump_revision > 0) {
+    if options.mark_compacted != (options.bump_revision > 0) {
         return Err(RestoreError::HalfBump);
     }
     check_empty(store_dir)?;
-    let backup = if skip_hash_check {
-        Backup::open(path)?
-    } else {
-        Backup::open_checked(path)?
-    };
-    let (mut revision, mut compacted) = (newest_revision(&backup)?, backup.compacted()?);
-    if mark_compacted {
-        revision = bumped(revision, bump_revision)?;
+    let file = File::open(path).map_err(OpenBackupError::Open)?;
+    let file_bytes = file.metadata().map_err(OpenBackupError::Open)?.len();
+    let is_cached = file_bytes <= options.cached_bytes_max;
+    build_beside(store_dir, |dir| {
+        let build = || {
+            let backup = Backup::from_file(file.try_clone().map_err(OpenBackupError::Open)?)?;
+            load_all(&backup, dir, first_meta(&backup, options, base)?, is_cached)
+        };
+        if options.skip_hash_check {
+            return build();
+        }
+        // At the same time only if the disk need not read the file twice for it.
+        if !is_cached || !has_checksum(file_bytes) {
+            check(&file)?;
+            return build();
+        }
+        thread::scope(|scope| {
+            let (checked, built) = (scope.spawn(|| check(&file)), build());
+            // First, because a wrong checksum explains any other error.
+            checked.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+            built
+        })
+    })
+}
+
+fn first_meta(backup: &Backup, options: &RestoreOptions, base: Option<ClusterStart>) -> Result<LoadMeta, RestoreError> {
+    let (mut revision, mut compacted) = (newest_revision(backup)?, backup.compacted()?);
+    if options.mark_compacted {
+        revision = bumped(revision, options.bump_revision)?;
         compacted = revision;
     }
-    let meta = LoadMeta {
+    Ok(LoadMeta {
         compacted,
         revision,
         position: base.as_ref().map_or_else(Position::default, |base| base.position),
         membership: base.map(|base| (base.position, base.membership)),
         ..LoadMeta::default()
-    };
-    load_beside(&backup, store_dir, meta, backup.data_bytes() <= cached_bytes_max)
+    })
 }
 
 /// Like [`restore`], but without founding a cluster: the state keeps the position in its own log.
@@ -114,7 +131,7 @@ pub(super) fn load_backup(backup: &Backup, dir: &Path, position: Position) -> Re
         position,
         ..LoadMeta::default()
     };
-    load_beside(backup, dir, meta, false)
+    build_beside(dir, |dir| load_all(backup, dir, meta, false))
 }
 
 fn check_empty(dir: &Path) -> Result<(), RestoreError> {
@@ -142,28 +159,31 @@ fn bumped(from: i64, by: u64) -> Result<i64, RestoreError> {
 }
 
 /// Builds the store under a temporary name first, so that an interrupted restore is never mistaken for a complete one.
+fn build_beside(
+    dir: &Path,
+    build: impl FnOnce(&Path) -> Result<RestoreSummary, RestoreError>,
+) -> Result<RestoreSummary, RestoreError> {
+    let unfinished = dir.with_extension("unfinished");
+    state_dir::remove(&unfinished).map_err(RestoreError::Folder)?;
+    let summary = build(&unfinished).inspect_err(|_| drop(state_dir::remove(&unfinished)))?;
+    put_in_place(&unfinished, dir).map_err(RestoreError::Folder)?;
+    Ok(summary)
+}
+
 /// Leases, alarms, users and roles come from the file.
-fn load_beside(backup: &Backup, dir: &Path, meta: LoadMeta, is_cached: bool) -> Result<RestoreSummary, RestoreError> {
+fn load_all(backup: &Backup, dir: &Path, meta: LoadMeta, is_cached: bool) -> Result<RestoreSummary, RestoreError> {
     let meta = LoadMeta {
         leases: backup.leases()?,
         alarms: backup.alarms()?,
         auth: backup.auth()?,
         ..meta
     };
-    let mut summary = RestoreSummary {
+    Ok(RestoreSummary {
         revision: meta.revision,
         compacted: meta.compacted,
         leases: meta.leases.len() as u64,
-        records: 0,
-    };
-    let unfinished = dir.with_extension("unfinished");
-    match std::fs::remove_dir_all(&unfinished) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(RestoreError::Folder(error)),
-        _ => {}
-    }
-    summary.records = load(backup, &unfinished, &meta, is_cached)?;
-    put_in_place(&unfinished, dir).map_err(RestoreError::Folder)?;
-    Ok(summary)
+        records: load(backup, dir, &meta, is_cached)?,
+    })
 }
 
 fn put_in_place(unfinished: &Path, dir: &Path) -> io::Result<()> {

@@ -427,3 +427,28 @@ fn large_values_are_restored_from_their_place_in_the_file() {
         assert!(view.lease_keys(7).unwrap().contains(&"y".into()));
     }
 }
+
+#[test]
+fn a_damaged_file_is_refused_for_its_checksum_and_leaves_nothing() {
+    let saved = save(&sample());
+    let whole = std::fs::read(saved.path()).unwrap();
+    for (at, cached_bytes_max) in (16..whole.len())
+        .step_by(whole.len() / 9)
+        .zip([0, u64::MAX, u64::MAX].repeat(4))
+    {
+        let mut damaged = whole.clone();
+        damaged[at] ^= 1;
+        std::fs::write(saved.path(), damaged).unwrap();
+        let options = RestoreOptions {
+            cached_bytes_max,
+            ..RestoreOptions::default()
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let refused = restore(saved.path(), &folder.path().join("store"), &options, None);
+        assert!(matches!(
+            refused,
+            Err(RestoreError::Snapshot(OpenBackupError::WrongChecksum { .. }))
+        ));
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+    }
+}
