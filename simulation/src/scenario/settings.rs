@@ -52,8 +52,8 @@ impl Settings {
             recent_records_bytes: (16 * KIB) << random.below(8),
             unwritten_history_bytes: 1 << random.between(8, 20),
             open_tables_max: 10 << random.below(4),
-            // Mostly so small that the few versions of a run are sorted on disk.
-            sort_bytes: 128 << random.below(10),
+            // With small sizes, the few versions of a run are sorted on disk. With large ones, longer values are sorted.
+            sort_bytes: 128 << random.below(15),
         };
         // The larger ones need more than half of what may be on the way to another member.
         let (large_value_bytes, quota_bytes) = random.weighted(&[(3, (1 << 20, 8 << 20)), (1, (9 << 20, 32 << 20))]);
