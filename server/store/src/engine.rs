@@ -167,12 +167,8 @@ impl Engine {
     /// Frees memory and disk space of states that nobody reads any more, and returns the size of all memtables that are
     /// still in memory. Blocks while a table is being registered.
     pub(crate) fn forget_unread_versions(&self) -> Result<u64, StoreFailure> {
-        let mut memtable_bytes = 0;
-        for keyspace in self.keyspaces() {
-            self.snapshots.forget_unread_versions(keyspace)?;
-            memtable_bytes += keyspace.tree.version_memtable_size_sum();
-        }
-        Ok(memtable_bytes)
+        self.snapshots.detach_old(&self.keyspaces())?;
+        Ok(self.memtables.bytes_in_memory())
     }
 
     /// Writes the keyspace's memtable to a table and waits for it. The engine's own function for this never returns if

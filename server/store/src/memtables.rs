@@ -3,10 +3,11 @@
 //! thread that writes seals them here, before the engine asks its worker.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 
 use fjall::{AbstractTree, Keyspace};
+use lsm_tree::Memtable;
 
 use crate::engine::{Engine, FLUSH_PAUSE};
 use crate::{StoreFailure, merger};
@@ -26,6 +27,8 @@ pub(crate) struct MemtableLimits {
     checked_bytes: AtomicU64,
     /// The last check of each keyspace that has a sealed memtable.
     unfinished: Mutex<Vec<Option<Unfinished>>>,
+    /// All memtables that were seen while they were written to. The engine does not count those of old states.
+    seen: Mutex<Vec<Weak<Memtable>>>,
 }
 
 /// A keyspace that waits for the engine's worker.
@@ -48,6 +51,7 @@ impl MemtableLimits {
             step_bytes: smallest / 32,
             checked_bytes: AtomicU64::new(0),
             unfinished: Mutex::new(vec![None; keyspaces.len()]),
+            seen: Mutex::default(),
         }
     }
 
@@ -59,6 +63,23 @@ impl MemtableLimits {
     /// Pages keep no more than this in memory, together with the current memtables.
     pub(crate) fn with_old_bytes_max(&self) -> u64 {
         self.total_bytes_max() * 3 / 2
+    }
+
+    /// Returns the size of all memtables, including those that only old states still read.
+    pub(crate) fn bytes_in_memory(&self) -> u64 {
+        let active = self.keyspaces.iter().map(|(keyspace, _)| self.active(keyspace));
+        active.for_each(drop);
+        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        seen.iter().filter_map(Weak::upgrade).map(|one| one.size()).sum()
+    }
+
+    /// Returns the memtable that is written to, and remembers it.
+    fn active(&self, keyspace: &Keyspace) -> Arc<Memtable> {
+        let active = keyspace.tree.active_memtable();
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.retain(|one| one.strong_count() > 0 && one.as_ptr() != Arc::as_ptr(&active));
+        seen.push(Arc::downgrade(&active));
+        active
     }
 
     fn any_sealed(&self) -> bool {
@@ -81,7 +102,7 @@ impl Engine {
             thread::sleep(pause);
         }
         for (keyspace, bytes_max) in &limits.keyspaces {
-            if keyspace.tree.active_memtable().size() < *bytes_max {
+            if limits.active(keyspace).size() < *bytes_max {
                 continue;
             }
             while keyspace.tree.sealed_memtable_count() >= SEALED_MAX

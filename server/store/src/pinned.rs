@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use fjall::Readable;
-
 use crate::StoreFailure;
 use crate::engine::Engine;
 use crate::mvcc::{Current, Generation, unwritten};
@@ -59,10 +57,10 @@ impl Pinned {
     }
 }
 
-pub(crate) fn read_state(engine: &Engine, snapshot: &fjall::Snapshot) -> Result<State, StoreFailure> {
+pub(crate) fn read_state(engine: &Engine, snapshot: &Snapshot) -> Result<State, StoreFailure> {
     match State::read(engine, snapshot)? {
         Some(state) => Ok(state),
-        None if snapshot.first_key_value(&engine.current).is_some() => {
+        None if snapshot.iter(&engine.current).next().is_some() => {
             Err(damaged("state", "it is missing although there is data"))
         }
         None => Ok(State::fresh()),

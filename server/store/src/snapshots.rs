@@ -1,111 +1,167 @@
 //! Snapshots of the engine, and what they keep in memory and on disk.
 //!
-//! For each keyspace, the engine has a list of versions: which memtables and tables belonged to it at a time. It removes
-//! only versions that are older than the oldest snapshot. So one old snapshot would keep every memtable and every
-//! replaced table since then. [`OpenSnapshots::forget_unread_versions`] removes each version that no snapshot reads.
+//! For each keyspace, the engine has a list of versions: which memtables and tables belonged to it at a time. While one
+//! of its snapshots is open, it keeps every later version, and its merges keep every row that is overwritten or deleted.
+//! Neither is needed, because a snapshot reads only its own version. So [`OpenSnapshots::detach_old`] hands each old
+//! snapshot that version, and closes the snapshot in the engine.
 
-use std::collections::BTreeMap;
-use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::ops::{Bound, RangeBounds};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Weak};
 
+use bytes::Bytes;
 use fjall::{AbstractTree, Database, Keyspace};
+use lsm_tree::{Guard, Tree};
 
 use crate::StoreFailure;
 
-/// How many snapshots are open at each sequence number.
-#[derive(Clone, Default)]
-pub(crate) struct OpenSnapshots(Arc<Mutex<BTreeMap<u64, usize>>>);
+pub(crate) type Row = Result<(Bytes, Bytes), StoreFailure>;
+
+/// Committed rows in key order.
+pub(crate) type Rows = Box<dyn DoubleEndedIterator<Item = Row> + Send>;
+
+type KeyBounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
+
+/// Owns a version and reads it. It is a closure because the engine does not export the type of versions.
+type ReadVersion = Box<dyn Fn(KeyBounds<'_>) -> Rows + Send + Sync>;
+
+/// One version of each keyspace, with its ID.
+type Versions = Vec<(u64, ReadVersion)>;
+
+enum Source {
+    Engine { _keeps_versions: fjall::Snapshot },
+    Detached(Arc<Versions>),
+}
 
 /// An open snapshot.
 pub(crate) struct Snapshot {
-    engine_snapshot: fjall::Snapshot,
-    open: OpenSnapshots,
+    seqno: u64,
+    source: Arc<RwLock<Source>>,
+}
+
+#[derive(Default)]
+pub(crate) struct OpenSnapshots {
+    /// Those that are open in the engine, with their sequence numbers, the oldest first.
+    in_engine: Mutex<Vec<(u64, Weak<RwLock<Source>>)>>,
+    /// Otherwise the last reader would free their memtables and delete their tables, and that may be a connection.
+    detached: Mutex<Vec<Arc<Versions>>>,
 }
 
 impl OpenSnapshots {
     pub(crate) fn open(&self, database: &Database) -> Snapshot {
-        let mut open = self.lock();
-        let engine_snapshot = database.snapshot();
-        *open.entry(engine_snapshot.seqno()).or_default() += 1;
-        Snapshot {
-            engine_snapshot,
-            open: self.clone(),
-        }
+        let mut in_engine = lock(&self.in_engine);
+        let snapshot = database.snapshot();
+        let seqno = snapshot.seqno();
+        let source = Arc::new(RwLock::new(Source::Engine {
+            _keeps_versions: snapshot,
+        }));
+        in_engine.retain(|(_, source)| source.strong_count() > 0);
+        in_engine.push((seqno, Arc::downgrade(&source)));
+        Snapshot { seqno, source }
     }
 
-    /// Removes all versions of the keyspace that no open snapshot reads, except the newest one. Their memtables are
-    /// freed, and replaced tables are deleted.
-    pub(crate) fn forget_unread_versions(&self, keyspace: &Keyspace) -> Result<(), StoreFailure> {
-        let folder = keyspace.path();
-        let mut versions = keyspace.tree.get_version_history_lock();
-        if versions.len() == 1 {
-            return Ok(());
+    /// Detaches all snapshots except the newest one from the engine. Then frees the memtables and deletes the replaced
+    /// tables that no snapshot reads.
+    pub(crate) fn detach_old(&self, keyspaces: &[&Keyspace]) -> Result<(), StoreFailure> {
+        // Held to the end, or a second caller could remove a version that the first has not handed over yet.
+        let mut detached = lock(&self.detached);
+        let mut in_engine = lock(&self.in_engine);
+        let Some(newest) = in_engine.pop() else { return Ok(()) };
+        let oldest_read = newest.0;
+        let old = std::mem::replace(&mut *in_engine, vec![newest]);
+        drop(in_engine);
+        for (seqno, source) in old {
+            let Some(source) = source.upgrade() else { continue };
+            let versions = keyspaces.iter().map(|one| (one.id(), hold_version(one, seqno)));
+            let versions = Arc::new(Vec::from_iter(versions));
+            detached.push(versions.clone());
+            *source.write().unwrap_or_else(PoisonError::into_inner) = Source::Detached(versions);
         }
-        // A snapshot that is opened from now on reads the newest version.
-        let open: Vec<u64> = self.lock().keys().copied().collect();
-        let newest = versions.latest_version();
-        let (mut read, mut remaining) = (Vec::new(), 0);
-        for seqno in open {
-            // Removes all versions before the one that this snapshot reads.
-            versions.maintenance(folder, seqno).map_err(fjall::Error::from)?;
-            if versions.len() == 1 {
-                break;
-            }
-            if versions.len() != remaining {
-                remaining = versions.len();
-                read.push(versions.get_version_for_snapshot(0));
-            }
+        for keyspace in keyspaces {
+            let mut versions = keyspace.tree.get_version_history_lock();
+            versions.maintenance(keyspace.path(), oldest_read).map_err(failure)?;
         }
-        versions.maintenance(folder, u64::MAX).map_err(fjall::Error::from)?;
-        if read.is_empty() {
-            return Ok(());
-        }
-        read.push(newest);
-        for (position, version) in read.into_iter().enumerate() {
-            match position {
-                0 => versions.replace_latest_version(version),
-                _ => versions.append_version(version),
-            }
-        }
+        detached.retain(|versions| Arc::strong_count(versions) > 1);
         Ok(())
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, usize>> {
-        // A panic cannot leave a wrong count, so a poisoned lock can still be used.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-impl Deref for Snapshot {
-    type Target = fjall::Snapshot;
-
-    fn deref(&self) -> &fjall::Snapshot {
-        &self.engine_snapshot
-    }
+/// The snapshot must still be open in the engine.
+fn hold_version(keyspace: &Keyspace, seqno: u64) -> ReadVersion {
+    let version = keyspace.tree.get_version_history_lock().get_version_for_snapshot(seqno);
+    Box::new(move |(from, to)| {
+        let bounds = (from.map(Bytes::copy_from_slice), to.map(Bytes::copy_from_slice));
+        let rows = Tree::create_internal_range(version.clone(), &bounds, seqno, None);
+        Box::new(rows.map(|stored| row(stored.map(|stored| (stored.key.user_key, stored.value)))))
+    })
 }
 
-impl Drop for Snapshot {
-    fn drop(&mut self) {
-        let mut open = self.open.lock();
-        let seqno = self.engine_snapshot.seqno();
-        let left = open.get(&seqno).map_or(0, |count| count.saturating_sub(1));
-        match left {
-            0 => drop(open.remove(&seqno)),
-            left => drop(open.insert(seqno, left)),
+impl Snapshot {
+    pub(crate) fn get(&self, keyspace: &Keyspace, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, StoreFailure> {
+        let key = key.as_ref();
+        let source = self.source();
+        if matches!(*source, Source::Engine { .. }) {
+            return Ok(keyspace.tree.get(key, self.seqno).map_err(failure)?.map(Bytes::from));
+        }
+        drop(source);
+        // Slower, because it does not use filters.
+        let found = self.range(keyspace, key..=key).next().transpose()?;
+        Ok(found.map(|(_, value)| value))
+    }
+
+    pub(crate) fn range<K: AsRef<[u8]>>(&self, keyspace: &Keyspace, range: impl RangeBounds<K>) -> Rows {
+        match &*self.source() {
+            Source::Engine { .. } => {
+                let rows = keyspace.tree.range(range, self.seqno, None);
+                Box::new(rows.map(|guard| row(guard.into_inner())))
+            }
+            Source::Detached(versions) => match versions.iter().find(|(id, _)| *id == keyspace.id()) {
+                Some((_, read)) => read((range.start_bound().map(K::as_ref), range.end_bound().map(K::as_ref))),
+                None => unreachable!("a snapshot is detached with all keyspaces of its engine"),
+            },
         }
     }
+
+    pub(crate) fn prefix(&self, keyspace: &Keyspace, prefix: impl AsRef<[u8]>) -> Rows {
+        self.range(keyspace, fjall::util::prefix_to_range(prefix.as_ref()))
+    }
+
+    pub(crate) fn iter(&self, keyspace: &Keyspace) -> Rows {
+        self.range::<&[u8]>(keyspace, ..)
+    }
+
+    /// Hold this while the engine looks for the version.
+    fn source(&self) -> RwLockReadGuard<'_, Source> {
+        self.source.read().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn row(stored: lsm_tree::Result<lsm_tree::KvPair>) -> Row {
+    let (key, value) = stored.map_err(failure)?;
+    Ok((key.into(), value.into()))
+}
+
+fn failure(why: lsm_tree::Error) -> StoreFailure {
+    fjall::Error::from(why).into()
+}
+
+/// A panic cannot leave these lists wrong, so a poisoned lock can still be used.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
     use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-    use fjall::{KeyspaceCreateOptions, Readable};
+    use fjall::KeyspaceCreateOptions;
+    use taffrail_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 
     use super::*;
     use crate::merger::worker_strategy;
+    use crate::{Entry, Options, Position, Store};
 
-    type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+    type Expected = BTreeMap<Vec<u8>, Vec<u8>>;
 
     fn numbers(seed: u64) -> impl FnMut(u64) -> u64 {
         let state = AtomicU64::new(seed);
@@ -117,19 +173,19 @@ mod tests {
         }
     }
 
-    fn read(snapshot: &Snapshot, keyspace: &Keyspace) -> Rows {
-        let rows = snapshot.iter(keyspace).map(|row| row.into_inner().unwrap());
+    fn read(snapshot: &Snapshot, keyspace: &Keyspace) -> Expected {
+        let rows = snapshot.iter(keyspace).map(Result::unwrap);
         rows.map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
     }
 
     #[test]
-    fn snapshots_stay_readable_while_the_versions_between_them_are_forgotten() {
+    fn detached_snapshots_stay_readable_while_the_engine_drops_their_rows() {
         for seed in 0..20 {
             let dir = tempfile::tempdir().unwrap();
             let database = Database::builder(&dir).worker_threads(1).open().unwrap();
             let options = || KeyspaceCreateOptions::default().compaction_strategy(worker_strategy());
             let keyspace = database.keyspace("rows", options).unwrap();
-            let (open, mut rows, mut read_later) = (OpenSnapshots::default(), Rows::new(), Vec::new());
+            let (open, mut rows, mut read_later) = (OpenSnapshots::default(), Expected::new(), Vec::new());
             let mut number = numbers(seed);
             for step in 0..150u64 {
                 let key = number(20).to_be_bytes().to_vec();
@@ -141,7 +197,7 @@ mod tests {
                         let at = number(read_later.len() as u64) as usize;
                         read_later.swap_remove(at);
                     }
-                    4 | 5 => open.forget_unread_versions(&keyspace).unwrap(),
+                    4 | 5 => open.detach_old(&[&keyspace]).unwrap(),
                     6 => {
                         keyspace.remove(&key).unwrap();
                         rows.remove(&key);
@@ -154,14 +210,48 @@ mod tests {
             }
             for (snapshot, rows) in &read_later {
                 assert_eq!(&read(snapshot, &keyspace), rows, "seed {seed}");
+                for key in (0..20u64).map(|key| key.to_be_bytes().to_vec()) {
+                    let found = snapshot.get(&keyspace, &key).unwrap();
+                    assert_eq!(found.as_deref(), rows.get(&key).map(Vec::as_slice), "seed {seed}");
+                    let last = snapshot.range(&keyspace, ..key.clone()).next_back();
+                    let expected = rows.range(..key).next_back().map(|(key, _)| key.clone());
+                    assert_eq!(last.map(|row| row.unwrap().0.to_vec()), expected, "seed {seed}");
+                }
             }
-            open.forget_unread_versions(&keyspace).unwrap();
+            read_later.push((open.open(&database), rows.clone()));
+            open.detach_old(&[&keyspace]).unwrap();
             let versions = keyspace.tree.get_version_history_lock().len();
-            assert!(versions <= read_later.len() + 1, "seed {seed}: {versions}");
-            drop((read_later, keyspace, database));
+            assert_eq!(versions, 1, "seed {seed}");
+            drop((read_later, open, keyspace, database));
             let database = Database::builder(&dir).worker_threads(1).open().unwrap();
             let keyspace = database.keyspace("rows", options).unwrap();
-            assert_eq!(read(&open.open(&database), &keyspace), rows, "seed {seed}");
+            let reopened = OpenSnapshots::default().open(&database);
+            assert_eq!(read(&reopened, &keyspace), rows, "seed {seed}");
         }
+    }
+
+    #[test]
+    fn merges_drop_overwritten_and_deleted_rows_while_an_old_state_is_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, mut applier) = Store::open(dir.path(), &Options::default()).unwrap();
+        let at = |index| Position { term: 1, index };
+        let put = |index, key: &str| Entry::request(at(index), PutRequest::new(key.to_owned(), index.to_string()));
+        applier.apply(&[put(1, "lease")]).unwrap();
+        let old = store.view();
+        let mut export = old.export();
+        export.by_ref().take(2).for_each(|chunk| drop(chunk.unwrap()));
+        for index in (2..3000).step_by(3) {
+            let pod = format!("pod {index}");
+            let delete = Entry::request(at(index + 2), DeleteRangeRequest::new(pod.clone(), ""));
+            for entry in [put(index, "lease"), put(index + 1, &pod), delete] {
+                applier.apply(&[entry]).unwrap();
+            }
+        }
+        store.limit_old_states().unwrap();
+        store.defragment(&mut |_| {}).unwrap();
+        let rows = store.shared().newest().engine.current.approximate_len();
+        assert!(rows < 10, "{rows} rows for one key");
+        assert_eq!(old.range(&RangeRequest::new("lease", "")).unwrap().kvs[0].value, "1");
+        assert!(export.all(|chunk| chunk.is_ok()));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use fjall::{Keyspace, Readable, Snapshot};
+use fjall::Keyspace;
 use taffrail_proto::etcdserverpb::{AlarmMember, AlarmType};
 use taffrail_proto::membershippb::{Attributes, DowngradeInfoSetRequest};
 
@@ -13,6 +13,7 @@ use crate::engine::Engine;
 use crate::mvcc::KeyCounts;
 use crate::schema::state::{self, StateRow};
 use crate::schema::{alarm, attributes, auth, chunk, damaged, installed, membership};
+use crate::snapshots::Snapshot;
 use crate::{Position, StoreFailure};
 
 /// As in etcd, an empty store has revision 1, and the first change creates revision 2.
@@ -82,8 +83,7 @@ impl ClusterFacts {
             let (member, attributes) = attributes::parse(&key, value)?;
             facts.attributes.insert(member, attributes);
         }
-        let one =
-            |key: [u8; 1]| -> Result<Option<Bytes>, StoreFailure> { Ok(snapshot.get(system, key)?.map(Bytes::from)) };
+        let one = |key: [u8; 1]| snapshot.get(system, key);
         facts.cluster_version = one(attributes::VERSION_KEY)?
             .map(attributes::parse_version)
             .transpose()?;
@@ -123,15 +123,7 @@ fn read_auth(snapshot: &Snapshot, system: &Keyspace) -> Result<Auth, StoreFailur
 
 /// Returns every row whose key starts with `prefix`. Only for kinds with few rows.
 fn rows(snapshot: &Snapshot, keyspace: &Keyspace, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StoreFailure> {
-    snapshot
-        .prefix(keyspace, prefix)
-        .map(|guard| {
-            guard
-                .into_inner()
-                .map(|(key, value)| (key.into(), value.into()))
-                .map_err(StoreFailure::from)
-        })
-        .collect()
+    snapshot.prefix(keyspace, prefix).collect()
 }
 
 fn read_counts(engine: &Engine, snapshot: &Snapshot) -> Result<KeyCounts, StoreFailure> {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use fjall::Readable;
 use taffrail_proto::etcdserverpb::{AlarmMember, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 use taffrail_proto::membershippb::{Attributes, DowngradeInfoSetRequest};
 use taffrail_proto::mvccpb::Event;
@@ -151,11 +150,8 @@ impl View {
     /// Returns all leases, ordered by their IDs as unsigned numbers.
     pub fn leases(&self) -> Result<Vec<Lease>, StoreFailure> {
         let rows = self.pinned.snapshot.prefix(&self.pinned.engine.system, lease::PREFIX);
-        rows.map(|guard| {
-            let (key, value) = guard.into_inner()?;
-            lease::parse(&key, &value)
-        })
-        .collect()
+        rows.map(|row| row.and_then(|(key, value)| lease::parse(&key, &value)))
+            .collect()
     }
 
     /// Returns the keys attached to a lease, sorted.
@@ -164,8 +160,8 @@ impl View {
             .pinned
             .snapshot
             .prefix(&self.pinned.engine.system, attachment::prefix(id));
-        rows.map(|guard| {
-            let key = Bytes::from(guard.key()?);
+        rows.map(|row| {
+            let (key, _) = row?;
             Ok(key.slice_ref(attachment::parse_key(&key)?.1))
         })
         .collect()

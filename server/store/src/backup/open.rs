@@ -67,13 +67,6 @@ impl Backup {
         Self::from_file(File::open(path).map_err(OpenBackupError::Open)?)
     }
 
-    /// Reads the whole file, verifies its checksum and opens it.
-    pub fn open_checked(path: &Path) -> Result<Self, OpenBackupError> {
-        let file = File::open(path).map_err(OpenBackupError::Open)?;
-        check(&file)?;
-        Self::from_file(file)
-    }
-
     pub(super) fn from_file(file: File) -> Result<Self, OpenBackupError> {
         let reader = BoltReader::open(file)?;
         let buckets = reader.buckets()?;

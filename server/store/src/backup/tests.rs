@@ -153,6 +153,11 @@ fn save(source: &Fake) -> tempfile::NamedTempFile {
     saved
 }
 
+fn open_checked(path: &std::path::Path) -> Result<Backup, OpenBackupError> {
+    super::open::check(&std::fs::File::open(path).unwrap())?;
+    Backup::open(path)
+}
+
 #[test]
 fn written_records_are_read_back() {
     let mut source = sample();
@@ -169,7 +174,7 @@ fn written_records_are_read_back() {
             ..Role::default()
         }],
     };
-    let backup = Backup::open_checked(save(&source).path()).unwrap();
+    let backup = open_checked(save(&source).path()).unwrap();
     assert_eq!(
         backup.records().unwrap().collect::<Result<Vec<_>, _>>().unwrap(),
         source.records
@@ -214,15 +219,12 @@ fn a_checksum_that_is_missing_or_wrong_is_refused() {
     bytes[10_000] ^= 1;
     std::fs::write(saved.path(), &bytes).unwrap();
     assert!(matches!(
-        Backup::open_checked(saved.path()),
+        open_checked(saved.path()),
         Err(OpenBackupError::WrongChecksum { .. })
     ));
     bytes.truncate(bytes.len() - 32);
     std::fs::write(saved.path(), &bytes).unwrap();
-    assert!(matches!(
-        Backup::open_checked(saved.path()),
-        Err(OpenBackupError::NoChecksum)
-    ));
+    assert!(matches!(open_checked(saved.path()), Err(OpenBackupError::NoChecksum)));
     assert!(Backup::open(saved.path()).is_ok());
 }
 

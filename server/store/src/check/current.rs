@@ -1,10 +1,8 @@
 //! Checks the rows of `current`: each has plausible numbers, a change in `log` at its revision, and an attachment to
 //! its lease. Their number and size match the stored totals.
 
-use fjall::Readable;
-
 use super::CheckReport;
-use crate::mvcc::{ChunkIndex, Rows, version_bytes};
+use crate::mvcc::{ChunkIndex, version_bytes};
 use crate::pinned::Pinned;
 use crate::schema::log::{ChangeKind, LogRow};
 use crate::schema::record::Record;
@@ -15,7 +13,7 @@ const CURRENT: &str = "current";
 
 pub(super) fn check(pinned: &Pinned, view: &View, report: &mut CheckReport) -> Result<(), StoreFailure> {
     let (mut bytes, mut chunk, mut chunk_keys) = (0, ChunkIndex::default(), 0);
-    for row in Rows::new(pinned.snapshot.iter(&pinned.engine.current)) {
+    for row in pinned.snapshot.iter(&pinned.engine.current) {
         let (key, raw) = row?;
         report.keys += 1;
         let of = pinned.state.counts.chunk_of(&key);
@@ -63,7 +61,7 @@ fn compare(
     let lease = record.lease();
     if lease != 0 && view.lease(lease)?.is_some() {
         let row = attachment::key(lease, key);
-        if !pinned.snapshot.contains_key(&pinned.engine.system, row)? {
+        if pinned.snapshot.get(&pinned.engine.system, row)?.is_none() {
             report.damage(CURRENT, key, format!("it is not attached to its lease {lease:x}"));
         }
     }
@@ -74,7 +72,7 @@ fn is_logged(pinned: &Pinned, key: &[u8], record: &Record) -> Result<bool, Store
     let row = pinned
         .snapshot
         .get(&pinned.engine.log, revision::key(record.revision()))?;
-    let row = row.map(|raw| LogRow::parse(raw.into())).transpose();
+    let row = row.map(|raw| LogRow::parse(raw)).transpose();
     Ok(
         matches!(row, Ok(Some(row)) if row.kind == ChangeKind::Put && row.key == key
         && row.value_bytes as usize == record.value_len()),

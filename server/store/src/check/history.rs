@@ -1,9 +1,7 @@
 //! Checks the rows of `history`: each points to a change that replaced the version named in the row.
 
-use fjall::Readable;
-
 use super::CheckReport;
-use crate::mvcc::{Revision, Rows};
+use crate::mvcc::Revision;
 use crate::pinned::Pinned;
 use crate::schema::log::LogRow;
 use crate::schema::{complete, history, revision};
@@ -14,7 +12,7 @@ const HISTORY: &str = "history";
 pub(super) fn check(pinned: &Pinned, _: &View, report: &mut CheckReport) -> Result<(), StoreFailure> {
     let up_to = pinned.snapshot.get(&pinned.engine.system, complete::KEY)?;
     let up_to = up_to.and_then(|value| complete::parse(&value).ok());
-    for row in Rows::new(pinned.snapshot.iter(&pinned.engine.history)) {
+    for row in pinned.snapshot.iter(&pinned.engine.history) {
         let (key, value) = row?;
         report.history_rows += 1;
         let parsed = history::split_key(&key).and_then(|(prefix, at)| Ok((history::user_key(prefix)?, at)));
@@ -48,7 +46,7 @@ fn wrong(
         return Ok(Some("its value cannot be parsed"));
     };
     let logged = pinned.snapshot.get(&pinned.engine.log, revision::key(at))?;
-    let row = logged.and_then(|raw| LogRow::parse(raw.into()).ok());
+    let row = logged.and_then(|raw| LogRow::parse(raw).ok());
     let replaced = row.filter(|row| row.key == key).and_then(|row| row.replaced);
     Ok(match replaced {
         Some(record) if record.mod_revision() == mod_revision => None,

@@ -1,10 +1,8 @@
 //! Checks the rows of `log`: they are in order, and their running sum of bytes has no gap and ends at the stored total.
 //! Every version that a change wrote can be found in the same way as for watchers.
 
-use fjall::Readable;
-
 use super::CheckReport;
-use crate::mvcc::{Rows, delete_bytes, version_bytes};
+use crate::mvcc::{delete_bytes, version_bytes};
 use crate::pinned::Pinned;
 use crate::schema::log::{ChangeKind, LogRow};
 use crate::schema::record::Record;
@@ -24,7 +22,7 @@ pub(super) fn check(pinned: &Pinned, view: &View, report: &mut CheckReport) -> R
 fn sums(pinned: &Pinned, report: &mut CheckReport) -> Result<(), StoreFailure> {
     let state = &pinned.state;
     let (mut before, mut floor_bytes) = (None, state.row.floor_bytes);
-    for row in Rows::new(pinned.snapshot.iter(&pinned.engine.log)) {
+    for row in pinned.snapshot.iter(&pinned.engine.log) {
         let (key, value) = row?;
         report.log_rows += 1;
         let at = revision::parse(&key);
@@ -71,7 +69,7 @@ fn bytes(row: &LogRow) -> u64 {
 
 fn is_older_than(pinned: &Pinned, row: &LogRow, deleted: i64) -> Result<bool, StoreFailure> {
     let stored = pinned.snapshot.get(&pinned.engine.current, &row.key)?;
-    let record = stored.and_then(|raw| Record::parse(raw.into()).ok());
+    let record = stored.and_then(|raw| Record::parse(raw).ok());
     Ok(record.is_some_and(|record| record.mod_revision() < deleted))
 }
 

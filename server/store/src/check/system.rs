@@ -1,9 +1,6 @@
 //! Checks the rows of `system`: each has a known kind and the format of that kind, and all roles of users exist.
 
-use fjall::Readable;
-
 use super::CheckReport;
-use crate::mvcc::Rows;
 use crate::pinned::Pinned;
 use crate::schema::record::Record;
 use crate::schema::{
@@ -14,7 +11,7 @@ use crate::{ROOT, StoreFailure, View};
 const SYSTEM: &str = "system";
 
 pub(super) fn check(pinned: &Pinned, view: &View, report: &mut CheckReport) -> Result<(), StoreFailure> {
-    for row in Rows::new(pinned.snapshot.iter(&pinned.engine.system)) {
+    for row in pinned.snapshot.iter(&pinned.engine.system) {
         let (key, value) = row?;
         report.system_rows += 1;
         if let Err(why) = parse(&key, value, report) {
@@ -69,7 +66,7 @@ fn roles(view: &View, report: &mut CheckReport) {
 pub(super) fn check_leases(pinned: &Pinned, view: &View, report: &mut CheckReport) -> Result<(), StoreFailure> {
     let system = &pinned.engine.system;
     report.leases = pinned.snapshot.prefix(system, lease::PREFIX).count() as u64;
-    for row in Rows::new(pinned.snapshot.prefix(system, [tag::ATTACHMENT])) {
+    for row in pinned.snapshot.prefix(system, [tag::ATTACHMENT]) {
         let (row_key, _) = row?;
         report.attached_keys += 1;
         // The check of `system` has already reported rows that cannot be parsed.
@@ -80,7 +77,7 @@ pub(super) fn check_leases(pinned: &Pinned, view: &View, report: &mut CheckRepor
             report.damage(SYSTEM, &row_key, format!("lease {lease:x} does not exist"));
         }
         let stored = pinned.snapshot.get(&pinned.engine.current, key)?;
-        let record = stored.and_then(|raw| Record::parse(raw.into()).ok());
+        let record = stored.and_then(|raw| Record::parse(raw).ok());
         if record.is_none_or(|record| record.lease() != lease) {
             report.damage(SYSTEM, &row_key, format!("the key is not one of lease {lease:x}"));
         }

@@ -1,16 +1,16 @@
 //! The newest version of every key, as seen by a reader or by an unfinished transaction.
 
 use bytes::Bytes;
-use fjall::{Readable, Snapshot};
 
 use super::generation::Generation;
-use super::overlay::{Overlay, Row};
+use super::overlay::Overlay;
 use super::recent::RecentRecords;
 use super::sparse_rows::{Order, SparseRows};
 use super::{KeyCounts, KeyRange};
 use crate::StoreFailure;
 use crate::engine::Engine;
 use crate::schema::record::Record;
+use crate::snapshots::{Row, Snapshot};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Current<'a> {
@@ -44,7 +44,7 @@ impl<'a> Current<'a> {
         let Some(raw) = self.snapshot.get(&self.engine.current, key)? else {
             return Ok(None);
         };
-        let record = Record::parse(raw.into())?;
+        let record = Record::parse(raw)?;
         // The writer puts it into an event, which may be kept for long.
         Ok(Some(if self.recent.is_some() { record.copied() } else { record }))
     }

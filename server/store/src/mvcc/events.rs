@@ -7,11 +7,9 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use fjall::Readable;
 use taffrail_proto::mvccpb::event::EventType;
 use taffrail_proto::mvccpb::{Event, KeyValue};
 
-use super::overlay::Rows;
 use super::past_state::replaced_at;
 use super::superseded::Superseded;
 use super::{Current, KeyRange, Revision};
@@ -45,7 +43,7 @@ pub(crate) fn events(current: Current<'_>, query: &EventQuery<'_>) -> Result<Eve
 fn read(current: Current<'_>, query: &EventQuery<'_>) -> Result<(Vec<(Revision, LogRow)>, i64), StoreFailure> {
     let range = revision::first_of(query.from)..revision::first_of(query.to + 1);
     let (mut rows, mut bytes, mut last) = (Vec::new(), 0, None);
-    for (walked, row) in Rows::new(current.snapshot.range(&current.engine.log, range)).enumerate() {
+    for (walked, row) in current.snapshot.range(&current.engine.log, range).enumerate() {
         let (key, value) = row?;
         let at = revision::parse(&key)?;
         let full = rows.len() >= query.events_max.max(1) || bytes >= query.bytes_max.max(1) || walked >= ROWS_MAX;

@@ -4,10 +4,8 @@
 //! change that replaced it.
 
 use bytes::Bytes;
-use fjall::Readable;
 use taffrail_proto::mvccpb::KeyValue;
 
-use super::overlay::Rows;
 use super::{Revision, StoredRevision};
 use crate::StoreFailure;
 use crate::pinned::Pinned;
@@ -80,14 +78,14 @@ impl KeptVersions {
         mut visit: impl FnMut(&Found) -> Result<(), StoreFailure>,
     ) -> Result<(), StoreFailure> {
         let Pinned { engine, snapshot, .. } = pinned;
-        for row in Rows::new(snapshot.iter(&engine.current)) {
+        for row in snapshot.iter(&engine.current) {
             let (key, raw) = row?;
             let record = Record::parse(raw)?;
             if self.keeps(&record, None) {
                 visit(&Found::version(key, &record, None))?;
             }
         }
-        for row in Rows::new(snapshot.range(&engine.log, revision::first_of(self.floor)..)) {
+        for row in snapshot.range(&engine.log, revision::first_of(self.floor)..) {
             let (key, value) = row?;
             let (at, row) = (revision::parse(&key)?, LogRow::parse(value)?);
             if row.kind == ChangeKind::Delete && self.keeps_tombstone(at) {

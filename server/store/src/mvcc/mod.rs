@@ -40,7 +40,7 @@ pub(crate) use generation::Generation;
 pub(crate) use hash::{hash_all, hash_kv};
 pub(crate) use kept::KeptVersions;
 pub(crate) use key_range::KeyRange;
-pub(crate) use overlay::{Overlay, Row, Rows};
+pub(crate) use overlay::Overlay;
 pub(crate) use paged_states::PagedStates;
 pub(crate) use range::{check_revision, range, range_in_txn, reads_at_most};
 pub(crate) use recent::RecentRecords;

@@ -6,40 +6,10 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::StoreFailure;
+use crate::snapshots::{Row, Rows};
 
 /// None removes the row.
 pub(crate) type Overlay = BTreeMap<Bytes, Option<Bytes>>;
-
-pub(crate) type Row = Result<(Bytes, Bytes), StoreFailure>;
-
-/// Committed rows in key order.
-pub(crate) struct Rows(fjall::Iter);
-
-impl Rows {
-    pub(crate) fn new(rows: fjall::Iter) -> Self {
-        Self(rows)
-    }
-}
-
-fn row(guard: fjall::Guard) -> Row {
-    let (key, value) = guard.into_inner()?;
-    Ok((key.into(), value.into()))
-}
-
-impl Iterator for Rows {
-    type Item = Row;
-
-    fn next(&mut self) -> Option<Row> {
-        self.0.next().map(row)
-    }
-}
-
-impl DoubleEndedIterator for Rows {
-    fn next_back(&mut self) -> Option<Row> {
-        self.0.next_back().map(row)
-    }
-}
 
 /// Committed rows merged with the uncommitted ones of an overlay, in key order.
 pub(crate) struct Merged<'a> {

@@ -5,10 +5,8 @@
 //! contains the version. A range is read by merging `current` with `history`, key by key.
 
 use bytes::Bytes;
-use fjall::{Readable, Snapshot};
 
 use super::current::Keyed;
-use super::overlay::Rows;
 use super::past_range::PastRange;
 use super::superseded::{Superseded, SupersededKey};
 use super::{Current, KeyRange, Revision};
@@ -17,6 +15,7 @@ use crate::engine::Engine;
 use crate::schema::log::{ChangeKind, LogRow};
 use crate::schema::record::Record;
 use crate::schema::{damaged, revision};
+use crate::snapshots::Snapshot;
 
 /// Counting by the log may read this many rows even if the range is short.
 const COUNT_ROWS_MIN: u64 = 256;
@@ -73,7 +72,7 @@ impl<'a> PastState<'a> {
         let rows_max = newest_count.max(COUNT_ROWS_MIN);
         let mut count = newest_count as i64;
         let since = revision::first_of(self.revision + 1);
-        let rows = Rows::new(self.current.snapshot.range(&self.current.engine.log, since..));
+        let rows = self.current.snapshot.range(&self.current.engine.log, since..);
         for (rows, row) in rows.enumerate() {
             if rows as u64 >= rows_max {
                 return Ok(None);
@@ -121,7 +120,7 @@ pub(crate) fn replaced_at(engine: &Engine, snapshot: &Snapshot, at: Revision) ->
     let raw = snapshot
         .get(&engine.log, revision::key(at))?
         .ok_or_else(|| damaged("log", "a row is missing"))?;
-    LogRow::parse(raw.into())?
+    LogRow::parse(raw)?
         .replaced
         .ok_or_else(|| damaged("log row", "the replaced version is missing"))
 }

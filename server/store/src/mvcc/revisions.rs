@@ -1,7 +1,6 @@
 //! What a backup reads: all kept versions, or only their sizes, in the order in which they were written.
 
 use bytes::{Buf, BufMut, Bytes};
-use fjall::Readable;
 use prost::Message;
 use taffrail_proto::mvccpb::KeyValue;
 
@@ -79,7 +78,7 @@ impl Note for StoredRevision {
             IN_CURRENT => pinned.current().get(&note)?.map(|record| record.key_value(note)),
             IN_LOG => {
                 let row = pinned.snapshot.get(&pinned.engine.log, note)?;
-                let row = row.map(|raw| LogRow::parse(raw.into())).transpose()?;
+                let row = row.map(|raw| LogRow::parse(raw)).transpose()?;
                 row.and_then(|row| Some(row.replaced?.key_value(row.key)))
             }
             _ => KeyValue::decode(note).ok(),

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use std::vec;
 
 use bytes::Bytes;
-use fjall::Readable;
 
 use super::Current;
 use super::empty_spans::{Bounds, ReadAt, first_key, next_key};
-use super::overlay::{Merged, Row, Rows};
+use super::overlay::Merged;
+use crate::snapshots::{Row, Rows};
 
 /// If finding the next key takes longer, the range before it is remembered. About a thousand deleted keys. Tests
 /// remember every range.
@@ -67,11 +67,10 @@ impl<'a> SparseRows<'a> {
     }
 
     fn open(&self, bounds: Bounds) -> Part<'a> {
-        let below = Rows::new(
-            self.current
-                .snapshot
-                .range(&self.current.engine.current, bounds.clone()),
-        );
+        let below = self
+            .current
+            .snapshot
+            .range(&self.current.engine.current, bounds.clone());
         let rows = match self.current.overlay {
             Some(above) if !above.is_empty() => {
                 PartRows::WithChanges(Box::new(Merged::new(below, above, bounds.clone())))

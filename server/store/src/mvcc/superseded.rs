@@ -6,14 +6,13 @@ use std::iter::Peekable;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use fjall::{Readable, Snapshot};
 
 use super::generation::Generation;
-use super::overlay::Rows;
 use super::{Current, KeyRange, Revision};
 use crate::StoreFailure;
 use crate::engine::Engine;
 use crate::schema::history;
+use crate::snapshots::{Rows, Snapshot};
 
 /// After skipping this many rows one by one, seeking the next key is cheaper.
 const STEPS_MAX: usize = 8;
@@ -142,7 +141,7 @@ impl<'a> SupersededInHistory<'a> {
             Some(end) => self.snapshot.range(&self.engine.history, from..end.clone()),
             None => self.snapshot.range(&self.engine.history, from..),
         };
-        self.rows = Some(Rows::new(rows));
+        self.rows = Some(rows);
     }
 
     fn step(&mut self) -> Result<Option<SupersededKey>, StoreFailure> {

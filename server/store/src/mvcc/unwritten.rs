@@ -4,14 +4,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use fjall::{OwnedWriteBatch, PersistMode, Readable, Snapshot};
+use fjall::{OwnedWriteBatch, PersistMode};
 
 use super::Revision;
 use super::generation::{self, Generation, HistoryRow};
-use super::overlay::Rows;
 use crate::StoreFailure;
 use crate::engine::Engine;
 use crate::schema::{complete, history, log, revision};
+use crate::snapshots::Snapshot;
 
 /// The next changes, in order.
 #[derive(Default)]
@@ -65,7 +65,7 @@ pub(crate) fn add_history(
 pub(crate) fn unwritten(engine: &Engine, snapshot: &Snapshot, floor: i64) -> Result<Generation, StoreFailure> {
     let (mut changes, mut bytes) = (Changes::default(), 0);
     let from = first_lacking(engine, snapshot, floor)?;
-    for stored in Rows::new(snapshot.range(&engine.log, (from, Bound::Unbounded))) {
+    for stored in snapshot.range(&engine.log, (from, Bound::Unbounded)) {
         let (key, value) = stored?;
         let at = revision::parse(&key)?;
         bytes += changes.push(at, row(at, &log::LogRow::parse(value)?));

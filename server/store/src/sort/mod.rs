@@ -15,7 +15,7 @@ use std::collections::binary_heap::PeekMut;
 use bytes::Bytes;
 
 use crate::StoreFailure;
-use crate::mvcc::Row;
+use crate::snapshots::Row;
 use buffer::RowBuffer;
 use run::Run;
 

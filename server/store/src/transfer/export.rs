@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::chunk::{ChunkBuilder, StreamPosition};
 use super::part::{PARTS, StatePart};
+use crate::snapshots::Rows;
 use crate::{StoreFailure, View};
 
 /// A chunk is sent when it reaches this size. A larger row gets a chunk of its own.
@@ -27,7 +28,7 @@ enum ExportStep {
 
 struct ExportReader {
     part: StatePart,
-    rows: fjall::Iter,
+    rows: Rows,
     /// A row that did not fit into the previous chunk.
     kept: Option<(Bytes, Bytes)>,
 }
@@ -107,10 +108,10 @@ impl ExportReader {
         if let Some(kept) = self.kept.take() {
             return Ok(Some(kept));
         }
-        for guard in self.rows.by_ref() {
-            let (key, value) = guard.into_inner()?;
+        for row in self.rows.by_ref() {
+            let (key, value) = row?;
             if self.part.takes(&key, floor)? {
-                return Ok(Some((key.into(), value.into())));
+                return Ok(Some((key, value)));
             }
         }
         Ok(None)

@@ -1,10 +1,11 @@
 //! The parts of a transferred state, and their order.
 
-use fjall::{Iter, Keyspace, Readable, Snapshot};
+use fjall::Keyspace;
 
 use crate::StoreFailure;
 use crate::engine::Engine;
 use crate::schema::{cleaned, history, installed, revision};
+use crate::snapshots::{Rows, Snapshot};
 
 /// A keyspace in the stream. The numbers are part of the stream's format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +38,7 @@ impl StatePart {
     }
 
     /// Changes at the floor can still be read as events, so the log is sent from there on.
-    pub(super) fn rows(self, engine: &Engine, snapshot: &Snapshot, floor: i64) -> Iter {
+    pub(super) fn rows(self, engine: &Engine, snapshot: &Snapshot, floor: i64) -> Rows {
         match self {
             Self::Log => snapshot.range(&engine.log, revision::first_of(floor)..),
             Self::Current | Self::History | Self::System => snapshot.iter(self.keyspace(engine)),

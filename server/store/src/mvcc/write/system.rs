@@ -1,11 +1,11 @@
 //! Pending rows of `system`, and the size of the history.
 
 use bytes::Bytes;
-use fjall::Readable;
 
 use super::Writer;
-use crate::mvcc::overlay::{Merged, Row, Rows};
+use crate::mvcc::overlay::Merged;
 use crate::schema::{lease, log, revision};
+use crate::snapshots::Row;
 use crate::{Lease, StoreFailure};
 
 impl Writer {
@@ -17,11 +17,7 @@ impl Writer {
         let key = lease::key(id);
         let value = match self.pending.system.get(&key[..]) {
             Some(decided) => decided.clone(),
-            None => self
-                .committed
-                .snapshot
-                .get(&self.committed.engine.system, key)?
-                .map(Bytes::from),
+            None => self.committed.snapshot.get(&self.committed.engine.system, key)?,
         };
         value.map(|value| lease::parse(&key, &value)).transpose()
     }
@@ -30,11 +26,10 @@ impl Writer {
     pub(crate) fn system_rows(&self, prefix: &[u8]) -> impl Iterator<Item = Row> {
         let bounds = fjall::util::prefix_to_range(prefix);
         let bounds = (bounds.0.map(Bytes::from), bounds.1.map(Bytes::from));
-        let below = Rows::new(
-            self.committed
-                .snapshot
-                .range(&self.committed.engine.system, bounds.clone()),
-        );
+        let below = self
+            .committed
+            .snapshot
+            .range(&self.committed.engine.system, bounds.clone());
         Merged::new(below, &self.pending.system, bounds)
     }
 
@@ -50,9 +45,7 @@ impl Writer {
             .snapshot
             .range(&self.committed.engine.log, ..after)
             .next_back();
-        let last = last
-            .map(|guard| log::LogRow::parse(guard.value()?.into()))
-            .transpose()?;
+        let last = last.map(|row| log::LogRow::parse(row?.1)).transpose()?;
         // The rows below the floor may be deleted, but their total is known.
         Ok(last
             .map_or(0, |row| row.bytes_so_far)
