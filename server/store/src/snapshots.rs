@@ -10,14 +10,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, We
 
 use bytes::Bytes;
 use fjall::{AbstractTree, Database, Keyspace};
-use lsm_tree::{Guard, Tree};
+use lsm_tree::{Guard, InternalValue, IterGuardImpl, Tree};
 
 use crate::StoreFailure;
 
 pub(crate) type Row = Result<(Bytes, Bytes), StoreFailure>;
 
 /// Committed rows in key order.
-pub(crate) type Rows = Box<dyn DoubleEndedIterator<Item = Row> + Send>;
+pub(crate) enum Rows {
+    Engine(Boxed<IterGuardImpl>),
+    Detached(Boxed<lsm_tree::Result<InternalValue>>),
+}
+
+type Boxed<T> = Box<dyn DoubleEndedIterator<Item = T> + Send>;
 
 type KeyBounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
@@ -91,7 +96,7 @@ fn hold_version(keyspace: &Keyspace, seqno: u64) -> ReadVersion {
     Box::new(move |(from, to)| {
         let bounds = (from.map(Bytes::copy_from_slice), to.map(Bytes::copy_from_slice));
         let rows = Tree::create_internal_range(version.clone(), &bounds, seqno, None);
-        Box::new(rows.map(|stored| row(stored.map(|stored| (stored.key.user_key, stored.value)))))
+        Rows::Detached(Box::new(rows))
     })
 }
 
@@ -110,10 +115,7 @@ impl Snapshot {
 
     pub(crate) fn range<K: AsRef<[u8]>>(&self, keyspace: &Keyspace, range: impl RangeBounds<K>) -> Rows {
         match &*self.source() {
-            Source::Engine { .. } => {
-                let rows = keyspace.tree.range(range, self.seqno, None);
-                Box::new(rows.map(|guard| row(guard.into_inner())))
-            }
+            Source::Engine { .. } => Rows::Engine(keyspace.tree.range(range, self.seqno, None)),
             Source::Detached(versions) => match versions.iter().find(|(id, _)| *id == keyspace.id()) {
                 Some((_, read)) => read((range.start_bound().map(K::as_ref), range.end_bound().map(K::as_ref))),
                 None => unreachable!("a snapshot is detached with all keyspaces of its engine"),
@@ -135,9 +137,33 @@ impl Snapshot {
     }
 }
 
+impl Iterator for Rows {
+    type Item = Row;
+
+    fn next(&mut self) -> Option<Row> {
+        match self {
+            Self::Engine(rows) => rows.next().map(|guard| row(guard.into_inner())),
+            Self::Detached(rows) => rows.next().map(detached_row),
+        }
+    }
+}
+
+impl DoubleEndedIterator for Rows {
+    fn next_back(&mut self) -> Option<Row> {
+        match self {
+            Self::Engine(rows) => rows.next_back().map(|guard| row(guard.into_inner())),
+            Self::Detached(rows) => rows.next_back().map(detached_row),
+        }
+    }
+}
+
 fn row(stored: lsm_tree::Result<lsm_tree::KvPair>) -> Row {
     let (key, value) = stored.map_err(failure)?;
     Ok((key.into(), value.into()))
+}
+
+fn detached_row(stored: lsm_tree::Result<InternalValue>) -> Row {
+    row(stored.map(|stored| (stored.key.user_key, stored.value)))
 }
 
 fn failure(why: lsm_tree::Error) -> StoreFailure {

@@ -87,7 +87,7 @@ fn put_over(
     let prev_kv = previous
         .as_ref()
         .filter(|_| request.prev_kv)
-        .map(|previous| previous.key_value(request.key.clone()));
+        .map(|previous| previous.clone().key_value(request.key.clone()));
     writer.put(change, &request.key, &value, lease, previous)?;
     Ok(PutResponse {
         header: header(change.main()),

@@ -72,7 +72,7 @@ fn is_logged(pinned: &Pinned, key: &[u8], record: &Record) -> Result<bool, Store
     let row = pinned
         .snapshot
         .get(&pinned.engine.log, revision::key(record.revision()))?;
-    let row = row.map(|raw| LogRow::parse(raw)).transpose();
+    let row = row.map(LogRow::parse).transpose();
     Ok(
         matches!(row, Ok(Some(row)) if row.kind == ChangeKind::Put && row.key == key
         && row.value_bytes as usize == record.value_len()),

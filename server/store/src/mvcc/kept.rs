@@ -25,7 +25,7 @@ impl Found {
         let stored = StoredRevision {
             revision: record.revision(),
             tombstone: false,
-            kv: record.key_value(key),
+            kv: record.clone().key_value(key),
         };
         Self { stored, replaced_by }
     }

@@ -78,7 +78,7 @@ impl Note for StoredRevision {
             IN_CURRENT => pinned.current().get(&note)?.map(|record| record.key_value(note)),
             IN_LOG => {
                 let row = pinned.snapshot.get(&pinned.engine.log, note)?;
-                let row = row.map(|raw| LogRow::parse(raw)).transpose()?;
+                let row = row.map(LogRow::parse).transpose()?;
                 row.and_then(|row| Some(row.replaced?.key_value(row.key)))
             }
             _ => KeyValue::decode(note).ok(),

@@ -44,8 +44,8 @@ pub(crate) enum Order {
 struct Part<'a> {
     rows: PartRows<'a>,
     bounds: Bounds,
-    /// The key found last.
-    last: Option<Bytes>,
+    /// The key found last, or empty. A copy is cheaper than one more owner.
+    last: Vec<u8>,
 }
 
 enum PartRows<'a> {
@@ -80,17 +80,23 @@ impl<'a> SparseRows<'a> {
         Part {
             rows,
             bounds,
-            last: None,
+            last: Vec::new(),
+        }
+    }
+
+    fn note(&mut self, key: &[u8]) {
+        self.found += 1;
+        if self.found <= TIMED_ROWS || self.found.is_multiple_of(TIMED_EVERY) {
+            self.passed(Some(key));
+        }
+        if let Some(part) = &mut self.part {
+            key.clone_into(&mut part.last);
         }
     }
 
     /// Remembers the range that was just passed if that took long. `found` is the key behind it.
-    fn passed(&mut self, part: &Part<'a>, found: Option<&Bytes>) {
-        self.found += 1;
+    fn passed(&mut self, found: Option<&[u8]>) {
         let is_gap_known = found.is_none() || self.found <= TIMED_ROWS;
-        if !is_gap_known && !self.found.is_multiple_of(TIMED_EVERY) {
-            return;
-        }
         let now = Instant::now();
         let took = now.duration_since(std::mem::replace(&mut self.timed, now));
         // The state in the middle of an earlier transaction is that of no revision.
@@ -98,12 +104,14 @@ impl<'a> SparseRows<'a> {
         if took < SLOW || !is_gap_known || is_between_revisions {
             return;
         }
+        let Some(part) = &self.part else { return };
+        let last = Some(&part.last[..]).filter(|last| !last.is_empty());
         let (start, end) = match self.order {
-            Order::Ascending => (part.last.as_ref(), found),
-            Order::Descending => (found, part.last.as_ref()),
+            Order::Ascending => (last, found),
+            Order::Descending => (found, last),
         };
-        let start = start.map_or_else(|| first_key(&part.bounds.0), |key| next_key(key));
-        let end = end.cloned().or_else(|| match &part.bounds.1 {
+        let start = start.map_or_else(|| first_key(&part.bounds.0), next_key);
+        let end = end.map(Bytes::copy_from_slice).or_else(|| match &part.bounds.1 {
             Bound::Included(key) => Some(next_key(key)),
             Bound::Excluded(key) => Some(key.clone()),
             Bound::Unbounded => None,
@@ -137,27 +145,25 @@ impl Iterator for SparseRows<'_> {
 
     fn next(&mut self) -> Option<Row> {
         loop {
-            let mut part = match self.part.take() {
-                Some(part) => part,
-                None => {
-                    let bounds = match self.order {
-                        Order::Ascending => self.parts.next(),
-                        Order::Descending => self.parts.next_back(),
-                    };
-                    self.open(bounds?)
-                }
+            let Some(part) = &mut self.part else {
+                let bounds = match self.order {
+                    Order::Ascending => self.parts.next(),
+                    Order::Descending => self.parts.next_back(),
+                };
+                self.part = Some(self.open(bounds?));
+                continue;
             };
-            match part.next(self.order) {
-                None => self.passed(&part, None),
-                Some(row) => {
-                    if let Ok((key, _)) = &row {
-                        self.passed(&part, Some(key));
-                        part.last = Some(key.clone());
-                    }
-                    self.part = Some(part);
-                    return Some(row);
+            let row = part.next(self.order);
+            match &row {
+                None => {
+                    self.passed(None);
+                    self.part = None;
+                    continue;
                 }
+                Some(Ok((key, _))) => self.note(key),
+                Some(Err(_)) => {}
             }
+            return row;
         }
     }
 }

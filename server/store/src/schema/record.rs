@@ -2,7 +2,7 @@
 //!
 //! create 8, mod main 8, mod sub 4, version 8, lease 8, then the user's value to the end.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use taffrail_proto::mvccpb::KeyValue;
 
 use super::damaged;
@@ -101,14 +101,17 @@ impl Record {
         self.raw.len() - HEADER_BYTES
     }
 
-    pub(crate) fn key_value(&self, key: Bytes) -> KeyValue {
+    pub(crate) fn key_value(mut self, key: Bytes) -> KeyValue {
         KeyValue {
             key,
             create_revision: self.create_revision(),
             mod_revision: self.mod_revision(),
             version: self.version(),
-            value: self.value(),
             lease: self.lease(),
+            value: {
+                self.raw.advance(HEADER_BYTES);
+                self.raw
+            },
         }
     }
 

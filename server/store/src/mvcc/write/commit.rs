@@ -19,7 +19,7 @@ use crate::state::State;
 pub(super) struct EncodedLogRow {
     pub(super) at: Revision,
     pub(super) bytes_so_far: u64,
-    pub(super) value: Vec<u8>,
+    pub(super) value: Bytes,
 }
 
 /// Uncommitted changes.

@@ -69,9 +69,12 @@ impl Writer {
     /// Deletes a key whose newest version is `previous`.
     pub(crate) fn delete(&mut self, change: &mut Change, key: &[u8], previous: &Record) -> Result<(), StoreFailure> {
         let revision = change.next();
-        // Copied, because both may be slices of the engine's block, which the event would keep in memory.
-        let (key, previous) = (Bytes::copy_from_slice(key), previous.copied());
-        self.replace(revision, ChangeKind::Delete, 0, &key, Some(&previous))?;
+        // Both may be slices of the engine's block, which the event would keep in memory. So it gets a copy of the key,
+        // and the copy of the version that is in the log row.
+        let key = Bytes::copy_from_slice(key);
+        self.replace(revision, ChangeKind::Delete, 0, &key, Some(previous))?;
+        let logged = self.pending.log.last().map(|row| log::LogRow::parse(row.value.clone()));
+        let logged = logged.transpose()?.and_then(|row| row.replaced);
         self.pending.current.insert(key.clone(), None);
         self.recent.remove(&key);
         self.attach(&key, previous.lease(), 0);
@@ -83,7 +86,7 @@ impl Writer {
                 mod_revision: revision.main,
                 ..KeyValue::default()
             }),
-            prev_kv: Some(previous.key_value(key)),
+            prev_kv: logged.map(|previous| previous.key_value(key)),
         });
         Ok(())
     }
@@ -125,7 +128,7 @@ impl Writer {
         self.pending.log.push(EncodedLogRow {
             at,
             bytes_so_far,
-            value: row.value(),
+            value: row.value().into(),
         });
         Ok(())
     }
