@@ -77,9 +77,8 @@ impl Scenario {
     fn simulate(self, random: &Random, settings: Settings, folder: &Path) -> Result<Outcome> {
         let runtime = machine::runtime()?;
         let history = history_file(folder);
-        let timeout = settings.cluster.node.election_timeout;
         let end = Duration::from_secs(self.simulated_seconds) * settings.load.time_factor;
-        let mut schedule = Schedule::new(random.split(FAULTS), settings.cluster.members, timeout);
+        let mut schedule = Schedule::new(random.split(FAULTS), &settings.cluster);
         let outcome = runtime.block_on(async {
             let mut driver = Driver::start(settings, random, &history).await?;
             let mut number = 0;

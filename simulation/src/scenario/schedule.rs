@@ -6,7 +6,7 @@ use std::time::Duration;
 use taffrail_e2e::random::Random;
 
 use super::settings::latency;
-use crate::cluster::Replacement;
+use crate::cluster::{ClusterSettings, Replacement};
 use crate::machine::DiskCall;
 use crate::network::Latency;
 
@@ -115,6 +115,11 @@ const FAULTS: [(u64, ChooseFault); 24] = [
 /// In each run, some kinds of faults are frequent and others rare, so that runs differ in which ones meet.
 const FREQUENCIES: [(u64, u64); 3] = [(4, 1), (4, 4), (2, 24)];
 
+/// Enough to fill two tiny memtables while one table is written, and then the 1,000 places in the queue of the engine's
+/// worker.
+const ENGINE_FLOOD_REQUESTS: usize = 6_000;
+const TINY_MEMTABLE_BYTES_MAX: u64 = 64 << 10;
+
 /// Bounds the lead of a burst, as a power of two.
 const BURST_LEAD_MILLIS_LOG2_MAX: u64 = 11;
 
@@ -124,16 +129,18 @@ pub struct Schedule {
     members: usize,
     /// Durations are chosen in relation to this.
     election_timeout: Duration,
+    has_tiny_memtables: bool,
 }
 
 impl Schedule {
-    pub fn new(mut random: Random, members: usize, election_timeout: Duration) -> Self {
+    pub fn new(mut random: Random, cluster: &ClusterSettings) -> Self {
         let faults = FAULTS.map(|(weight, choose)| (weight * random.weighted(&FREQUENCIES), choose));
         Self {
             random,
             faults,
-            members,
-            election_timeout,
+            members: cluster.members,
+            election_timeout: cluster.node.election_timeout,
+            has_tiny_memtables: cluster.store.memtable_bytes <= TINY_MEMTABLE_BYTES_MAX,
         }
     }
 
@@ -142,8 +149,10 @@ impl Schedule {
         let second = self.random.percent(45).then(|| self.fault()).filter(Fault::may_overlap);
         let needs_long = matches!(fault, Fault::HungDisk(_) | Fault::FullDisk(_) | Fault::SlowTables(..));
         let percent = if needs_long { (500, 4_000) } else { (20, 600) };
+        let burst = self.random.weighted(&[(6, 0), (2, 100), (2, 400)]);
+        let floods_engine = self.has_tiny_memtables && matches!(fault, Fault::SlowTables(..));
         Event {
-            burst: self.random.weighted(&[(6, 0), (2, 100), (2, 400)]),
+            burst: if floods_engine { ENGINE_FLOOD_REQUESTS } else { burst },
             burst_lead: Duration::from_millis(1 << self.random.below(BURST_LEAD_MILLIS_LOG2_MAX)),
             lasts: self.election_timeout * self.random.between(percent.0, percent.1) as u32 / 100,
             recovers: self.random.percent(75),
