@@ -27,6 +27,7 @@ fn time_processes_and_disks_are_simulated() {
         machine::run(&settings, || {
             time_passes_while_all_threads_wait();
             a_killed_process_does_nothing_more()?;
+            abort_ends_only_its_process()?;
             a_kill_closes_no_file_of_others()?;
             only_synced_data_survives_every_power_cut()
         })
@@ -49,6 +50,22 @@ fn time_passes_while_all_threads_wait() {
     });
     assert_eq!(finished.recv(), Ok(()));
     assert!(started.elapsed() >= HOUR && started.elapsed() < HOUR + Duration::from_secs(1));
+}
+
+fn abort_ends_only_its_process() -> io::Result<()> {
+    let (process, count) = (machine::add_process("aborting"), Arc::new(AtomicU64::new(0)));
+    let counted = count.clone();
+    machine::spawn(process, move || {
+        thread::sleep(HOUR);
+        counted.fetch_add(1, Ordering::Relaxed);
+    })?;
+    machine::spawn::<()>(process, || std::process::abort())?;
+    thread::sleep(HOUR / 2);
+    machine::set_paused(process, false);
+    thread::sleep(HOUR);
+    assert!(machine::has_aborted(process));
+    assert_eq!(count.load(Ordering::Relaxed), 0);
+    Ok(())
 }
 
 fn a_killed_process_does_nothing_more() -> io::Result<()> {

@@ -287,7 +287,8 @@ impl Cluster {
         for host in 0..self.slots.len() {
             let running = self.slots[host].running.as_ref();
             let exit = running.and_then(|running| running.exit.lock().unwrap_or_else(PoisonError::into_inner).take());
-            if let Some(exit) = exit {
+            let has_aborted = running.is_some_and(|running| machine::has_aborted(running.process));
+            if let Some(exit) = exit.or_else(|| has_aborted.then(|| Exit::Failed("it has aborted".into()))) {
                 self.kill(host, false);
                 ended.push((host, exit));
             }

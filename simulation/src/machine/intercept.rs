@@ -54,6 +54,15 @@ pub unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut timespec) -> c_i
     0
 }
 
+/// Ends only the caller's simulated process.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn abort() -> ! {
+    if let Some(me) = current() {
+        scheduler::abort_unless_world(me);
+    }
+    unsafe { original::abort() }
+}
+
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn clock_nanosleep(
     clock: c_int,
@@ -176,7 +185,7 @@ pub unsafe extern "C" fn pthread_create(
     let result = unsafe { original::pthread_create(pthread, attributes, run_thread, begin.cast()) };
     if result != 0 {
         eprintln!("the operating system starts no more threads");
-        std::process::abort();
+        unsafe { original::abort() };
     }
     scheduler::thread_created(thread, unsafe { *pthread });
     0

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 pub use disk::{DiskFaults, DiskId};
 pub use scheduler::{
-    DiskCall, ProcessId, Summary, WORLD, is_alive, pause_at_disk_call, set_clock, set_paused, summary,
+    DiskCall, ProcessId, Summary, WORLD, has_aborted, is_alive, pause_at_disk_call, set_clock, set_paused, summary,
 };
 use tokio::runtime::{Builder, Runtime};
 

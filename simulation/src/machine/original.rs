@@ -44,6 +44,7 @@ originals! {
     fn syscall(number: c_long, a: c_long, b: c_long, c: c_long, d: c_long, e: c_long, f: c_long) -> c_long;
     fn clock_gettime(clock: c_int, time: *mut timespec) -> c_int;
     fn clock_nanosleep(clock: c_int, flags: c_int, time: *const timespec, rest: *mut timespec) -> c_int;
+    fn abort() -> !;
     fn sched_yield() -> c_int;
     fn getrandom(buffer: *mut c_void, bytes: size_t, flags: c_uint) -> ssize_t;
     fn pthread_create(thread: *mut pthread_t, attributes: *const pthread_attr_t, start: ThreadStart, argument: *mut c_void) -> c_int;

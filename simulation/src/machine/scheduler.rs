@@ -62,6 +62,7 @@ pub struct Process {
     name: String,
     killed: bool,
     paused: bool,
+    aborted: bool,
     /// Pauses the process at a call to its disk.
     pause_at: Option<DiskCall>,
     /// Its clocks run faster by this many parts per million.
@@ -178,6 +179,7 @@ impl Process {
             name: name.to_owned(),
             killed: false,
             paused: false,
+            aborted: false,
             pause_at: None,
             drift_ppm: 0,
             wall_clock_offset_nanos: 0,
@@ -274,6 +276,21 @@ pub fn preempt(me: &'static Thread) {
     if with(|state| state.random.below(state.calls_per_preemption) == 0) {
         yield_now(me);
     }
+}
+
+/// Stops all threads of the caller's process for good. Returns only in the world.
+pub fn abort_unless_world(me: &'static Thread) {
+    while me.process != WORLD {
+        with(|state| {
+            let process = &mut state.processes[me.process];
+            (process.aborted, process.paused) = (true, true);
+        });
+        yield_now(me);
+    }
+}
+
+pub fn has_aborted(process: ProcessId) -> bool {
+    with(|state| state.processes[process].aborted)
 }
 
 /// Must be called before each change of a disk.
@@ -457,7 +474,7 @@ pub fn process_name(thread: &Thread) -> String {
 pub fn set_paused(process: ProcessId, paused: bool) {
     with(|state| {
         let process = &mut state.processes[process];
-        (process.paused, process.pause_at) = (paused, None);
+        (process.paused, process.pause_at) = (paused || process.aborted, None);
     });
 }
 

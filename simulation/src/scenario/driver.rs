@@ -1,6 +1,6 @@
 //! Injects the faults of a schedule into a cluster under load, and repairs it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,8 @@ pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// In longer pauses between faults, clients rest too.
 const BUSY_PAUSE_MAX: Duration = Duration::from_secs(10);
 const COMPACTIONS: usize = 8;
+/// A member ends if it cannot write a table for two minutes. The table may have waited before the disk began to hang.
+const FATAL_HANG: Duration = Duration::from_secs(90);
 
 pub struct Driver {
     pub(super) cluster: Cluster,
@@ -42,6 +44,8 @@ pub struct Driver {
     losing_power: BTreeSet<usize>,
     /// Members that may end because their disk failed.
     failed_disks: BTreeSet<usize>,
+    /// Members whose disks hang, and since when.
+    hung_disks: BTreeMap<usize, u64>,
     /// The cluster did not recover, or its members differ, so further faults would show nothing new.
     is_hopeless: bool,
     faults: usize,
@@ -75,6 +79,7 @@ impl Driver {
             losing_power: BTreeSet::new(),
             folder: history.parent().unwrap_or(Path::new("")).to_owned(),
             failed_disks: BTreeSet::new(),
+            hung_disks: BTreeMap::new(),
             is_hopeless: false,
             faults: 0,
             backups: 0,
@@ -124,6 +129,7 @@ impl Driver {
         }
         self.shared.end_burst(Duration::ZERO).await;
         self.check_processes();
+        self.hung_disks.clear();
         for member in std::mem::take(&mut self.losing_power) {
             self.cluster.kill(member, true);
         }
@@ -220,6 +226,9 @@ impl Driver {
         if faults.full || faults.fails {
             self.failed_disks.insert(member);
         }
+        if faults.hangs {
+            self.hung_disks.entry(member).or_insert_with(machine::now);
+        }
         self.cluster.set_disk_faults(member, faults);
     }
 
@@ -230,6 +239,11 @@ impl Driver {
         }
         for panic in machine::take_panics() {
             self.violation(&panic);
+        }
+        for (member, since) in &self.hung_disks {
+            if Duration::from_nanos(machine::now() - since) > FATAL_HANG {
+                self.failed_disks.insert(*member);
+            }
         }
         for (member, exit) in self.cluster.take_ended() {
             match exit {
