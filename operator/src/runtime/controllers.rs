@@ -25,7 +25,7 @@ use super::health::Readiness;
 use super::object_controller::{Guarded, Scope};
 use super::own_clusters::OwnClusters;
 use super::watches::{
-    all, cluster_of, essence_of_schedule, labelled, managed, of_changed_cluster, of_role, of_secret, owner,
+    all, cluster_of, hash_without_progress, labelled, managed, of_changed_cluster, of_role, of_secret, owner,
     owner_or_cluster, schedule_of, using_secret,
 };
 use crate::access::{self, AccessObject};
@@ -54,7 +54,7 @@ pub async fn run(context: Arc<Context>, args: Run, readiness: Readiness, stop: w
     let namespaces = args.namespaces();
     readiness.expect_stores(namespaces.len());
     let (known, (gone, deleted)) = (Known::default(), mpsc::channel(GONE_MAX));
-    let (mut stores, mut senders) = (Vec::new(), Vec::new());
+    let (mut stores, mut schedules, mut senders) = (Vec::new(), Vec::new(), Vec::new());
     let (mut running, mut background) = (JoinSet::new(), JoinSet::new());
     for namespace in namespaces {
         let (send, changed) = mpsc::channel(CHANGED_MAX);
@@ -67,10 +67,11 @@ pub async fn run(context: Arc<Context>, args: Run, readiness: Readiness, stop: w
         };
         let own = run_clusters(&scope, &mut running, &known, &readiness, changed);
         run_others(&scope, &mut running, &own, &gone);
+        schedules.push(run_schedules(&scope, &mut running, &own, &gone));
         stores.push(own.store);
     }
     background.spawn(update_summaries(context.clone(), deleted));
-    background.spawn(schedule::poll::poll_recorders(context.clone()));
+    background.spawn(schedule::poll::poll_recorders(context.clone(), schedules));
     background.spawn(poll(context.clone(), args.health_interval, senders));
     background.spawn(sweep(context, args.health_interval, known, stores, readiness));
     while let Some(ended) = running.join_next().await {
@@ -125,26 +126,28 @@ async fn reconcile_cluster(cluster: Arc<EtcdCluster>, context: Arc<Context>, kno
     result
 }
 
+/// Returns the schedules that exist.
+fn run_schedules(
+    scope: &Scope,
+    running: &mut JoinSet<()>,
+    own: &OwnClusters,
+    gone: &mpsc::Sender<ClusterKey>,
+) -> Store<Guarded<EtcdBackupSchedule>> {
+    let cluster_name: fn(&EtcdBackupSchedule) -> &str = |one| &one.spec.template.cluster_ref.name;
+    let schedules = scope.filtered_controller(report_deleted(gone, cluster_name), hash_without_progress);
+    let store = schedules.store.clone();
+    let schedules = schedules
+        .watches(managed(), owner::<_, Job>)
+        .watches(labelled(SCHEDULE), schedule_of)
+        .watches(all(), of_changed_cluster(store.clone(), cluster_name));
+    running.spawn(schedules.run(own.only(cluster_name, schedule::reconcile)));
+    store
+}
+
 fn run_others(scope: &Scope, running: &mut JoinSet<()>, own: &OwnClusters, gone: &mpsc::Sender<ClusterKey>) {
     let deleted = report_deleted(gone, |backup: &EtcdBackup| &backup.spec.cluster_ref.name);
     let backups = scope.controller(deleted).watches(managed(), owner::<_, Job>);
     running.spawn(backups.run(own.only(|one: &EtcdBackup| &one.spec.cluster_ref.name, backup::reconcile)));
-    let deleted = report_deleted(gone, |one: &EtcdBackupSchedule| &one.spec.template.cluster_ref.name);
-    let outlets = scope.context.outlets.clone();
-    let deleted = move |event: &watcher::Event<Guarded<EtcdBackupSchedule>>| {
-        if let watcher::Event::Delete(DeserializeGuard(Ok(one))) = event {
-            schedule::poll::forget(&outlets, one);
-        }
-        deleted(event);
-    };
-    let schedules = scope
-        .controller_of_changes(deleted, essence_of_schedule)
-        .watches(managed(), owner::<_, Job>)
-        .watches(labelled(SCHEDULE), schedule_of);
-    running.spawn(schedules.run(own.only(
-        |one: &EtcdBackupSchedule| &one.spec.template.cluster_ref.name,
-        schedule::reconcile,
-    )));
 
     let defragmentations = scope.controller(|_| {});
     running.spawn(defragmentations.run(own.only(
@@ -163,7 +166,7 @@ fn run_others(scope: &Scope, running: &mut JoinSet<()>, own: &OwnClusters, gone:
     )));
 
     let roles = scope.controller::<EtcdRole>(|_| {});
-    let changed = of_changed_cluster(roles.store.clone());
+    let changed = of_changed_cluster(roles.store.clone(), EtcdRole::cluster_name);
     running.spawn(
         roles
             .watches(all(), changed)
@@ -172,7 +175,7 @@ fn run_others(scope: &Scope, running: &mut JoinSet<()>, own: &OwnClusters, gone:
     let users = scope.controller::<EtcdUser>(|_| {});
     let store = users.store.clone();
     let users = users
-        .watches(all(), of_changed_cluster(store.clone()))
+        .watches(all(), of_changed_cluster(store.clone(), EtcdUser::cluster_name))
         .watches(all(), of_secret(store.clone()))
         .watches(all(), of_role(store));
     running.spawn(users.run(own.only(EtcdUser::cluster_name, access::reconcile)));
@@ -181,12 +184,12 @@ fn run_others(scope: &Scope, running: &mut JoinSet<()>, own: &OwnClusters, gone:
 /// Reports the cluster of each deleted object.
 fn report_deleted<K: Managed>(
     gone: &mpsc::Sender<ClusterKey>,
-    cluster: fn(&K) -> &String,
+    cluster: fn(&K) -> &str,
 ) -> impl Fn(&watcher::Event<Guarded<K>>) + use<K> {
     let gone = gone.clone();
     move |event| {
         if let watcher::Event::Delete(DeserializeGuard(Ok(object))) = event {
-            let _ = gone.try_send((object.namespace().unwrap_or_default(), cluster(object).clone()));
+            let _ = gone.try_send((object.namespace().unwrap_or_default(), cluster(object).to_owned()));
         }
     }
 }

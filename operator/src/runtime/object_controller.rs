@@ -49,14 +49,14 @@ impl Scope {
         &self,
         on_event: impl FnMut(&watcher::Event<Guarded<K>>) + Send + 'static,
     ) -> ObjectController<K> {
-        self.controller_of_changes(on_event, |_| None)
+        self.filtered_controller(on_event, |_| None)
     }
 
-    /// Like [`Self::controller`], but a change that leaves the object's `essence` as it was starts no reconcile.
-    pub fn controller_of_changes<K: Managed>(
+    /// Like [`Self::controller`], but a change that leaves the object's `hash` as it was starts no reconcile.
+    pub fn filtered_controller<K: Managed>(
         &self,
         mut on_event: impl FnMut(&watcher::Event<Guarded<K>>) + Send + 'static,
-        essence: fn(&Guarded<K>) -> Option<u64>,
+        hash: fn(&Guarded<K>) -> Option<u64>,
     ) -> ObjectController<K> {
         let (store, writer) = reflector::store();
         let (backoff, mut stop) = (Backoff::default(), self.stop.clone());
@@ -73,7 +73,7 @@ impl Scope {
                 on_event(event);
             })
             .applied_objects()
-            .predicate_filter(essence, Default::default());
+            .predicate_filter(hash, Default::default());
         let controller = Controller::for_stream(objects, store.clone())
             .with_config(Config::default().debounce(DEBOUNCE))
             .graceful_shutdown_on(async move {

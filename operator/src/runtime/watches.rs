@@ -65,8 +65,8 @@ pub fn schedule_of(backup: &PartialObjectMeta<EtcdBackup>) -> Option<ObjectRef<G
     named(backup, SCHEDULE)
 }
 
-/// Leaves out how far changes are recorded, which the operator itself writes every minute.
-pub fn essence_of_schedule(schedule: &Guarded<EtcdBackupSchedule>) -> Option<u64> {
+/// Hashes the schedule without how far changes are recorded, which the operator itself writes every minute.
+pub fn hash_without_progress(schedule: &Guarded<EtcdBackupSchedule>) -> Option<u64> {
     let mut schedule = schedule.0.as_ref().ok()?.clone();
     schedule.metadata.resource_version = None;
     schedule.status.as_mut()?.changes = None;
@@ -136,23 +136,24 @@ pub fn of_role(users: Store<Guarded<EtcdUser>>) -> impl Fn(&Guarded<EtcdRole>) -
     }
 }
 
-/// Finds the users or roles of a cluster, if something that they depend on has changed in the cluster.
-pub fn of_changed_cluster<K: AccessObject>(
+/// Finds the users, roles or schedules of a cluster, if something that they depend on has changed in the cluster.
+pub fn of_changed_cluster<K: Managed>(
     store: Store<Guarded<K>>,
+    cluster_name: fn(&K) -> &str,
 ) -> impl Fn(&Guarded<EtcdCluster>) -> Vec<ObjectRef<Guarded<K>>> {
     let dependencies = ClusterDependencies::default();
     move |cluster| match &cluster.0 {
         Ok(cluster) if dependencies.is_new(&key_of(cluster), cluster) => {
             let key = key_of(cluster);
             references(&store, |one: &K| {
-                one.namespace().as_ref() == Some(&key.0) && one.cluster_name() == key.1
+                one.namespace().as_ref() == Some(&key.0) && cluster_name(one) == key.1
             })
         }
         _ => Vec::new(),
     }
 }
 
-/// The fields of each cluster that users and roles depend on. Other fields of its status change much more often.
+/// The fields of each cluster that users, roles and schedules depend on. Other fields of its status change much more often.
 #[derive(Default)]
 struct ClusterDependencies(Mutex<BTreeMap<ClusterKey, Value>>);
 

@@ -97,17 +97,38 @@ fn jobs_and_backups_trigger_their_owners() {
 
 #[test]
 fn progress_of_the_recorder_alone_starts_no_reconcile() {
-    let essence = |version: &str, cron: &str, status: Value| {
+    let hash = |version: &str, cron: &str, status: Value| {
         let template = json!({"clusterRef": {"name": "demo"}, "target": {"s3": {"bucket": "b"}}});
         let schedule = json!({"metadata": {"name": "s", "resourceVersion": version},
             "spec": {"schedule": cron, "template": template}, "status": status});
-        essence_of_schedule(&kube::core::DeserializeGuard(Ok(
+        hash_without_progress(&kube::core::DeserializeGuard(Ok(
             serde_json::from_value(schedule).unwrap()
         )))
         .unwrap()
     };
-    let before = essence("1", "@daily", json!({}));
-    assert_eq!(before, essence("2", "@daily", json!({"changes": {"revision": 9}})));
-    assert_ne!(before, essence("2", "@hourly", json!({})));
-    assert_ne!(before, essence("2", "@daily", json!({"lastBackup": "b"})));
+    let before = hash("1", "@daily", json!({}));
+    assert_eq!(before, hash("2", "@daily", json!({"changes": {"revision": 9}})));
+    assert_ne!(before, hash("2", "@hourly", json!({})));
+    assert_ne!(before, hash("2", "@daily", json!({"lastBackup": "b"})));
+}
+
+#[test]
+fn a_restored_cluster_triggers_its_schedules() {
+    let (store, mut writer) = kube::runtime::reflector::store();
+    let mut cluster = crate::testing::cluster();
+    for (name, of) in [("own", cluster.name_any()), ("foreign", "other".into())] {
+        let template = json!({"clusterRef": {"name": of}, "target": {"s3": {"bucket": "b"}}});
+        let spec = json!({"schedule": "@daily", "template": template});
+        let schedule = object(json!({"metadata": {"name": name, "namespace": cluster.namespace()}, "spec": spec}));
+        writer.apply_watcher_event(&watcher::Event::Apply(kube::core::DeserializeGuard(Ok(schedule))));
+    }
+    let triggered = of_changed_cluster(store, |one: &EtcdBackupSchedule| &one.spec.template.cluster_ref.name);
+    let mut names_after = |status: Value| {
+        cluster.status = object(status);
+        let found = triggered(&kube::core::DeserializeGuard(Ok(cluster.clone())));
+        Vec::from_iter(found.into_iter().map(|one| one.name))
+    };
+    assert_eq!(names_after(json!({"clusterId": "1"})), ["own"]);
+    assert!(names_after(json!({"clusterId": "1", "leader": "a-0"})).is_empty());
+    assert_eq!(names_after(json!({"clusterId": "2"})), ["own"]);
 }

@@ -5,9 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use kube::core::DeserializeGuard;
+use kube::runtime::reflector::{ObjectRef, Store};
 use taffrail_crds::EtcdBackupSchedule;
 
 use super::changes::complete_until;
+use crate::names::ClusterKey;
 use crate::state::context::{Context, Outlets};
 use crate::state::recorders::schedule_key;
 use crate::work::result::read_status;
@@ -15,9 +18,13 @@ use crate::work::result::read_status;
 const INTERVAL: Duration = Duration::from_secs(15);
 const CONCURRENCY: usize = 64;
 
-pub async fn poll_recorders(context: Arc<Context>) {
+type Schedules = Store<DeserializeGuard<EtcdBackupSchedule>>;
+
+/// `schedules`: those that exist, for each watched namespace.
+pub async fn poll_recorders(context: Arc<Context>, schedules: Vec<Schedules>) {
     loop {
         let pause = tokio::time::sleep(INTERVAL);
+        forget_deleted(&context.outlets, &schedules);
         ask_recorders(&context).await;
         pause.await;
     }
@@ -36,15 +43,20 @@ async fn ask_recorders(context: &Context) {
     asked.await;
 }
 
-/// Call this for a deleted schedule. Otherwise its metric would raise the alert for ever.
-pub fn forget(outlets: &Outlets, schedule: &EtcdBackupSchedule) {
-    outlets.recorders.note(schedule, None);
-    let (cluster, name) = schedule_key(schedule);
-    outlets.metrics.set_recorded_changes(cluster, &name, None);
+/// Otherwise the metric of a deleted schedule would raise the alert for ever.
+fn forget_deleted(outlets: &Outlets, schedules: &[Schedules]) {
+    let exists = |cluster: &ClusterKey, name: &str| {
+        let reference = ObjectRef::new(name).within(&cluster.0);
+        let mut found = schedules.iter().filter_map(|store| store.get(&reference));
+        found.any(|one| one.0.as_ref().ok().is_none_or(|one| schedule_key(one).0 == *cluster))
+    };
+    outlets.recorders.retain(exists);
+    outlets.metrics.retain_recorded_changes(exists);
 }
 
 #[cfg(test)]
 mod tests {
+    use kube::runtime::watcher::Event;
     use serde_json::{from_value, json};
 
     use super::*;
@@ -79,7 +91,13 @@ mod tests {
         assert_eq!(shown_after(None).await, Some(5.0));
         assert_eq!(shown_after(Some("1970-01-01T00:00:20Z")).await, Some(20.0));
         assert_eq!(shown_after(None).await, Some(20.0));
-        forget(outlets, &schedule);
+        let (store, mut writer) = kube::runtime::reflector::store();
+        let (stores, object) = ([store], DeserializeGuard(Ok(schedule)));
+        writer.apply_watcher_event(&Event::Apply(object.clone()));
+        forget_deleted(outlets, &stores);
+        assert_eq!(shown_after(Some("1970-01-01T00:00:25Z")).await, Some(25.0));
+        writer.apply_watcher_event(&Event::Delete(object));
+        forget_deleted(outlets, &stores);
         assert_eq!(shown_after(Some("1970-01-01T00:00:30Z")).await, None);
         assert!(outlets.recorders.all().is_empty());
     }

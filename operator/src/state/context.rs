@@ -54,7 +54,7 @@ impl Outlets {
         self.watchlist.forget(key);
         self.refusals.forget(key);
         self.fleet.forget(key);
-        self.recorders.forget(key);
+        self.recorders.retain(|cluster, _| cluster != key);
         self.metrics.forget(&key.0, &key.1);
     }
 }

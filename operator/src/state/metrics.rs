@@ -244,6 +244,15 @@ impl Metrics {
         }
     }
 
+    /// Keeps that metric only for some schedules, given by cluster and name.
+    pub fn retain_recorded_changes(&self, keep: impl Fn(&(String, String), &str) -> bool) {
+        for (cluster, series) in self.clusters.lock().iter_mut() {
+            series.retain(|(metric, labels), _| {
+                *metric != ChangesCompleteUntil || labels.iter().all(|(_, schedule)| keep(cluster, schedule))
+            });
+        }
+    }
+
     pub fn backup_failed(&self, namespace: &str, cluster: &str, reason: &str) {
         let labels = vec![("reason", reason.to_owned())];
         self.clusters.add(namespace, cluster, BackupFailures, labels, 1);

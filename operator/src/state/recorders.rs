@@ -33,8 +33,8 @@ impl Recorders {
         };
     }
 
-    pub fn forget(&self, cluster: &ClusterKey) {
-        self.lock().retain(|(other, _), _| other != cluster);
+    pub fn retain(&self, keep: impl Fn(&ClusterKey, &str) -> bool) {
+        self.lock().retain(|(cluster, schedule), _| keep(cluster, schedule));
     }
 
     pub fn all(&self) -> BTreeMap<ScheduleKey, Arc<Pod>> {
