@@ -99,7 +99,8 @@ async fn interrupt(step: &str, fault: Fault) {
     let interrupted = async {
         until_clients_work().await;
         std::fs::write(&switch, "now").unwrap();
-        adopters[0].until_logged(step).await;
+        // On a slow machine, the first attempt may give up before this step.
+        wait::until_within(step, 3 * wait::TIMEOUT, async || adopters[0].log().contains(step)).await;
         let members = [&mut clusters.old, &mut clusters.new];
         match fault {
             Fault::KillPort(port) => {

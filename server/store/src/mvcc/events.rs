@@ -181,6 +181,9 @@ mod tests {
         events.extend(apply(DeleteRangeRequest::new("b", "").into()));
         events.extend(apply(DeleteRangeRequest::new("b/", "b0").into()));
         assert_eq!(events.len(), 4);
+        // Deleted values are shared with the memtable of `log`, until no state needs it.
+        apply(PutRequest::new("c", "").into());
+        store.limit_old_states().unwrap();
         assert!(
             events
                 .iter()
@@ -192,7 +195,7 @@ mod tests {
             .events(2, usize::MAX, usize::MAX, &|_| true)
             .unwrap()
             .events;
-        assert_eq!(read.len(), 8);
+        assert_eq!(read.len(), 9);
         assert!(read.iter().all(keeps_no_block));
     }
 }
