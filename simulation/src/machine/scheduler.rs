@@ -280,7 +280,7 @@ pub fn preempt(me: &'static Thread) {
 
 /// Stops all threads of the caller's process for good. Returns only in the world.
 pub fn abort_unless_world(me: &'static Thread) {
-    while me.process != WORLD {
+    if me.process != WORLD {
         with(|state| {
             let process = &mut state.processes[me.process];
             (process.aborted, process.paused) = (true, true);
