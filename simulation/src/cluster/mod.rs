@@ -43,6 +43,8 @@ pub struct Cluster {
     slots: Vec<Slot>,
     /// Members that were started without the vote which belongs to their log.
     lost_votes: Vec<String>,
+    /// Members that had failed when they were killed.
+    failed: Vec<(HostId, Exit)>,
 }
 
 #[derive(Debug, Clone)]
@@ -114,6 +116,7 @@ impl Cluster {
             leaders: Arc::default(),
             slots: Vec::new(),
             lost_votes: Vec::new(),
+            failed: Vec::new(),
             settings,
         };
         for host in 0..cluster.settings.members {
@@ -214,7 +217,22 @@ impl Cluster {
     }
 
     /// Ends the process of a member wherever it is. Without power, its disk also loses what was not synced.
+    /// If it had already failed, [`Self::take_ended`] still reports that.
     pub fn kill(&mut self, host: HostId, power_cut: bool) {
+        if let Some(exit @ Exit::Failed(_)) = self.take_exit(host) {
+            self.failed.push((host, exit));
+        }
+        self.end_process(host, power_cut);
+    }
+
+    /// Returns how the process of a member has ended by itself, if it has.
+    fn take_exit(&self, host: HostId) -> Option<Exit> {
+        let running = self.slots[host].running.as_ref()?;
+        let exit = running.exit.lock().unwrap_or_else(PoisonError::into_inner).take();
+        exit.or_else(|| machine::has_aborted(running.process).then(|| Exit::Failed("it has aborted".into())))
+    }
+
+    fn end_process(&mut self, host: HostId, power_cut: bool) {
         let slot = &mut self.slots[host];
         if let Some(Running {
             process, stop, exit, ..
@@ -283,13 +301,10 @@ impl Cluster {
 
     /// Returns members that have ended by themselves.
     pub fn take_ended(&mut self) -> Vec<(HostId, Exit)> {
-        let mut ended = Vec::new();
+        let mut ended = std::mem::take(&mut self.failed);
         for host in 0..self.slots.len() {
-            let running = self.slots[host].running.as_ref();
-            let exit = running.and_then(|running| running.exit.lock().unwrap_or_else(PoisonError::into_inner).take());
-            let has_aborted = running.is_some_and(|running| machine::has_aborted(running.process));
-            if let Some(exit) = exit.or_else(|| has_aborted.then(|| Exit::Failed("it has aborted".into()))) {
-                self.kill(host, false);
+            if let Some(exit) = self.take_exit(host) {
+                self.end_process(host, false);
                 ended.push((host, exit));
             }
         }

@@ -178,13 +178,15 @@ impl Members {
     /// Ends the containers of members that have ended by themselves. Only removed ones may do that.
     fn report_exits(&mut self) {
         for (host, exit) in self.cluster.take_ended() {
-            let Some(pod) = self.pods.remove(&host) else { continue };
             let mut state = self.world.state();
+            let is_removed = matches!(exit, Exit::Removed);
+            if !is_removed {
+                state.violated(format!("m{host} has ended: {exit:?}, {:?}", machine::take_panics()));
+            }
+            let Some(pod) = self.pods.remove(&host) else { continue };
             let disk = state.processes.get(&pod).map(|process| process.disk.clone());
-            let disk = disk.and_then(|disk| state.disks.get_mut(&disk)?.data.as_mut());
-            match &exit {
-                Exit::Removed => disk.into_iter().for_each(|data| data.removed = true),
-                exit => state.violated(format!("m{host} has ended: {exit:?}, {:?}", machine::take_panics())),
+            if let Some(data) = disk.and_then(|disk| state.disks.get_mut(&disk)?.data.as_mut()) {
+                data.removed |= is_removed;
             }
             end(&mut state, &pod, &format!("{exit:?}"));
         }
