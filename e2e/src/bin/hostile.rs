@@ -39,9 +39,10 @@ async fn main() -> Result<ExitCode> {
     };
     let taffrail = args.taffrail.unwrap_or_else(|| program::taffrail().to_path_buf());
     println!(
-        "| attack | longest put: etcd | taffrail | open files left: etcd | taffrail | MiB left: etcd | taffrail |"
+        "| attack | longest put: etcd | taffrail | open files left: etcd | taffrail | MiB left: etcd | taffrail | \
+         MiB at most: etcd | taffrail |"
     );
-    println!("|---|---|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|---|---|");
     let mut too_long = false;
     for attack in ATTACKS.iter().filter(|attack| attack.name.contains(&args.only)) {
         let upstream = match &upstream {
@@ -63,5 +64,6 @@ fn print_row(name: &str, upstream: Option<Outcome>, taffrail: Outcome) {
     let put = figure(|outcome| format!("{} ms", outcome.longest_put.as_millis()));
     let files = figure(|outcome| outcome.files_left.to_string());
     let memory = figure(|outcome| outcome.memory_left_mib.to_string());
-    println!("| {name} | {put} | {files} | {memory} |");
+    let peak = figure(|outcome| outcome.memory_peak_mib.to_string());
+    println!("| {name} | {put} | {files} | {memory} | {peak} |");
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use taffrail_proto::codec::FittingCodec;
 use taffrail_proto::etcdserverpb::watch_request::RequestUnion;
 use taffrail_proto::etcdserverpb::{Compare, LeaseKeepAliveRequest, RangeRequest, RequestOp, SnapshotRequest};
 use tokio::net::TcpStream;
@@ -36,6 +37,7 @@ enum Kind {
     UnreadSnapshots,
     EmptiedQueue,
     LargeJson,
+    EmptyOperations,
     ResumingStreams,
     LargeDeletion,
     RangesInTxns,
@@ -50,7 +52,7 @@ const fn attack(kind: Kind, name: &'static str) -> Attack {
     Attack { name, flags, tls, kind }
 }
 
-pub const ATTACKS: [Attack; 15] = [
+pub const ATTACKS: [Attack; 16] = [
     attack(Kind::OverlappingTxn, "transaction of 2 MB whose operations may overlap"),
     attack(Kind::LeavingWatchers, "100,000 equal watchers leave at once"),
     attack(Kind::ResumingWatchers, "1,000 watchers resume 100,000 events ago"),
@@ -68,6 +70,7 @@ pub const ATTACKS: [Attack; 15] = [
         "4 clients look for the first of 300,000 deleted keys",
     ),
     attack(Kind::LargeJson, "16 clients post 4 MB of JSON that is refused"),
+    attack(Kind::EmptyOperations, "16 clients send a million empty operations"),
     attack(
         Kind::ResumingStreams,
         "400 streams continue 200,000 foreign changes ago",
@@ -128,7 +131,11 @@ impl Attack {
             }
             Kind::ResumingStreams => put_one_by_one(member, FOREIGN_PUTS).await,
             Kind::LargeDeletion => fill(member, DELETED_KEYS, 1_000).await,
-            Kind::OverlappingTxn | Kind::LeavingWatchers | Kind::SilentConnections | Kind::LargeJson => {}
+            Kind::OverlappingTxn
+            | Kind::LeavingWatchers
+            | Kind::SilentConnections
+            | Kind::LargeJson
+            | Kind::EmptyOperations => {}
         }
     }
 
@@ -150,6 +157,7 @@ impl Attack {
             Kind::UnreadSnapshots => leave_snapshots_unread(member).await,
             Kind::EmptiedQueue => look_for_the_first(member).await,
             Kind::LargeJson => post_json(member).await,
+            Kind::EmptyOperations => drop(send_empty_operations(member, 16, 1_000_000).await),
             Kind::ResumingStreams => resume_streams(member).await,
             Kind::LargeDeletion => drop(member.kv().delete_range(requests::delete_range("fill/", "fill0")).await),
         }
@@ -307,6 +315,26 @@ async fn post_json(member: &Member) {
         }
     });
     let _ = tokio::time::timeout(REPEATED, join_all(clients)).await;
+}
+
+/// Each client sends one transaction, in which an operation takes two bytes. Returns the messages of the refusals.
+pub async fn send_empty_operations(member: &Member, clients: usize, operations: usize) -> Vec<String> {
+    /// Encoded like a `TxnRequest`, but takes no memory in the client.
+    #[derive(prost::Message)]
+    struct Txn {
+        #[prost(message, repeated, tag = 2)]
+        success: Vec<()>,
+    }
+    let send = async |_| {
+        let mut client = tonic::client::Grpc::new(Client::new(member.address()).channel());
+        client.ready().await.expect("the member listens");
+        let success = vec![(); operations];
+        let path = "/etcdserverpb.KV/Txn".parse().expect("it is a path");
+        let codec = FittingCodec::<Txn, ()>::default();
+        let answer = client.unary(tonic::Request::new(Txn { success }), path, codec).await;
+        answer.expect_err("it is invalid").message().to_owned()
+    };
+    join_all((0..clients).map(send)).await
 }
 
 /// Returns once all streams have received an event that follows the foreign ones.

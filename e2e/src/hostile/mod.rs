@@ -6,7 +6,7 @@
 mod attacks;
 mod ordinary;
 
-pub use attacks::{ATTACKS, Attack};
+pub use attacks::{ATTACKS, Attack, send_empty_operations};
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -16,15 +16,17 @@ use crate::{Member, process};
 use ordinary::OrdinaryClient;
 
 /// How long a member may take to release what an attack has used.
-const RECOVERY_MAX: Duration = Duration::from_secs(60);
+const RECOVERY_MAX: Duration = Duration::from_secs(20);
 
 /// The effects of an attack on a member.
 #[derive(Debug, Clone, Copy)]
 pub struct Outcome {
     pub longest_put: Duration,
-    /// Open files after the attack, less those before it.
+    /// Open sockets and deleted files after the attack, less those before it.
     pub files_left: i64,
     pub memory_left_mib: i64,
+    /// Since the start of the member.
+    pub memory_peak_mib: i64,
 }
 
 /// Runs an attack on a new member of `program`.
@@ -51,6 +53,7 @@ pub async fn run(attack: &Attack, program: &Path) -> Outcome {
         longest_put,
         files_left: after.files - before.files,
         memory_left_mib: after.memory_mib - before.memory_mib,
+        memory_peak_mib: after.memory_peak_mib,
     }
 }
 
@@ -58,13 +61,19 @@ pub async fn run(attack: &Attack, program: &Path) -> Outcome {
 struct Usage {
     files: i64,
     memory_mib: i64,
+    memory_peak_mib: i64,
 }
 
 impl Usage {
     fn of(member: &Member) -> Self {
         let pid = member.pid().expect("the member runs");
-        let files = std::fs::read_dir(format!("/proc/{pid}/fd")).map_or(0, |files| files.count() as i64);
-        let memory_mib = process::rss_mib(pid).unwrap_or_default() as i64;
-        Usage { files, memory_mib }
+        let open = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten();
+        let targets = open.filter_map(|file| std::fs::read_link(file.ok()?.path()).ok());
+        Usage {
+            // A store keeps its tables open, and writes add some.
+            files: targets.filter(|target| !target.exists()).count() as i64,
+            memory_mib: process::rss_mib(pid).unwrap_or_default() as i64,
+            memory_peak_mib: process::peak_rss_mib(pid).unwrap_or_default() as i64,
+        }
     }
 }

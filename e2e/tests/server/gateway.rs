@@ -1,7 +1,7 @@
 //! The JSON gateway: unary calls.
 
 use serde_json::{Value, json};
-use taffrail_e2e::requests::{get, put};
+use taffrail_e2e::requests::{everything, get, put};
 use taffrail_e2e::{Client, Member};
 
 async fn post(member: &Client, path: &str, body: &str) -> (u16, Value) {
@@ -61,6 +61,25 @@ async fn transactions_return_a_response_for_each_operation() {
     let responses = &response["responses"];
     assert_eq!(responses[0], json!({"response_put":{"header":{"revision":"3"}}}));
     assert_eq!(responses[1]["response_range"]["kvs"][0]["value"], "YmF6");
+}
+
+#[tokio::test]
+async fn an_executed_request_is_not_called_refused_if_its_response_finds_no_slot() {
+    let flags = ["--max-long-reads=1", "--max-request-wait=1ms"];
+    let member = Member::builder().flags(flags).start().await;
+    // In base64, the keys are AA== to ZA==.
+    for key in 0..26 {
+        member.put(put(vec![key << 2], vec![b'v'; 1_000_000])).await;
+    }
+    let delete = async |letter| {
+        let body = format!(r#"{{"key":"{letter}A==","prev_kv":true}}"#);
+        post(&member, "/v3/kv/deleterange", &body).await
+    };
+    for (status, response) in futures::future::join_all(('A'..='Z').map(delete)).await {
+        let is_timeout = response["message"] == "etcdserver: request timed out";
+        assert!(status == 200 || is_timeout, "{response}");
+    }
+    assert!(member.range(everything()).await.kvs.is_empty());
 }
 
 #[tokio::test]

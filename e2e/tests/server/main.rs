@@ -19,6 +19,7 @@ mod lock;
 mod logs;
 mod long_polls;
 mod maintenance;
+mod many_operations;
 mod metrics;
 mod migration;
 mod profiles;

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use axum::http::{HeaderMap, Request, Response};
 use http_body::Body as HttpBody;
-use http_body_util::Either;
+use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use taffrail_member::Member;
 use taffrail_proto::etcdserverpb::auth_server::AuthServer;
@@ -28,12 +28,15 @@ use crate::caller::{EndWithoutLeader, requires_leader};
 use crate::decompress::{decompress, is_compressed};
 use crate::methods::{Kind, Method};
 use crate::metrics::grpc::{Call, GrpcMetrics};
+use crate::overload::{Sender, txn_parts};
 use crate::status::{INVALID_CLIENT_API_VERSION, WireError};
 use crate::trace::Span;
 use crate::{Api, GRPC_OVERHEAD_BYTES, frame};
 
 /// Metadata key with the client's API version, which is counted (etcd rpctypes/metadatafields.go).
 const CLIENT_API_VERSION: &str = "client-api-version";
+
+const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// Serves all gRPC paths of the client port.
 #[derive(Clone)]
@@ -134,6 +137,7 @@ impl Grpc {
     fn dispatch(&self, request: Request<RequestBody>) -> ServiceFuture {
         let service = request.uri().path().split('/').nth(1).unwrap_or_default();
         match service {
+            _ if request.uri().path() == TXN => Box::pin(admit_txn(self.api.clone(), self.kv.clone(), request)),
             "etcdserverpb.KV" => self.kv.clone().call(request),
             "etcdserverpb.Watch" => self.watch.clone().call(request),
             "etcdserverpb.Lease" => self.lease.clone().call(request),
@@ -147,6 +151,29 @@ impl Grpc {
             _ => Box::pin(std::future::ready(Ok(Status::unimplemented("").into_http()))),
         }
     }
+}
+
+/// Runs a transaction once there is memory to decode it.
+async fn admit_txn(
+    api: Api,
+    mut kv: KvServer<Api>,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Infallible> {
+    let (head, body) = request.into_parts();
+    let bytes_max = api.request_bytes_max() + GRPC_OVERHEAD_BYTES;
+    let message = match frame::first(body, bytes_max).await {
+        Ok(message) => message,
+        Err(error) => return Ok(Status::from_error(error).into_http()),
+    };
+    // tonic refuses an incomplete message without decoding it.
+    let encoded = frame::head(&message).and_then(|(length, rest)| rest.get(..length));
+    let (sender, parts) = (Sender::of(&head.extensions), encoded.map_or(0, txn_parts));
+    let _slot = match api.0.overload.decoding(&sender, parts).await {
+        Ok(slot) => slot,
+        Err(refusal) => return Ok(Status::from(refusal).into_http()),
+    };
+    let body: RequestBody = Either::Right(Body::new(Full::new(message)));
+    kv.call(Request::from_parts(head, body)).await
 }
 
 /// The same texts as Go's gRPC server.

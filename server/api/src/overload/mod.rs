@@ -6,6 +6,7 @@
 
 mod fair_share;
 mod turns;
+mod txn_size;
 mod usage;
 mod watchers;
 
@@ -33,6 +34,13 @@ const REQUEST_BYTES_MIN: usize = 16 << 10;
 /// Ranges that read at most this many rows are as fast as single keys.
 const SHORT_ROWS_MAX: usize = 64;
 
+/// Two bytes of a transaction can take more than a hundred in memory. So requests with many parts take turns before they
+/// are decoded, and have at most this many together. One that has more runs alone.
+const DECODED_PARTS_MAX: usize = 128 << 10;
+
+/// Requests with at most this many parts do not wait before they are decoded.
+const FEW_PARTS_MAX: usize = 1024;
+
 /// Limits on concurrent requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OverloadConfig {
@@ -50,6 +58,7 @@ pub(crate) struct Overload {
     /// them.
     local_reads: FairShare,
     long_reads: FairShare,
+    decoded_parts: FairShare,
 }
 
 impl Overload {
@@ -58,6 +67,7 @@ impl Overload {
             requests: FairShare::new(config.requests_max * REQUEST_BYTES_MIN, config.wait_max),
             local_reads: FairShare::new(config.requests_max, config.wait_max),
             long_reads: FairShare::new(config.long_reads_max, config.wait_max),
+            decoded_parts: FairShare::new(DECODED_PARTS_MAX, config.wait_max),
         }
     }
 
@@ -80,13 +90,33 @@ impl Overload {
         self.long_reads.acquire(sender, 1).await.ok_or(TOO_MANY_REQUESTS)
     }
 
+    /// Waits until a request with this many parts may be decoded. Take the slot before any other, and hold it as long as
+    /// the decoded request.
+    pub async fn decoding(&self, sender: &Sender, parts: usize) -> Result<Option<RequestSlot>, WireError> {
+        if parts <= FEW_PARTS_MAX {
+            return Ok(None);
+        }
+        let slot = self.decoded_parts.acquire(sender, parts).await;
+        slot.map(Some).ok_or(TOO_MANY_REQUESTS)
+    }
+
     pub fn waiting(&self) -> usize {
-        self.requests.waiting() + self.local_reads.waiting() + self.long_reads.waiting()
+        self.shares().map(FairShare::waiting).iter().sum()
     }
 
     pub fn refused(&self) -> u64 {
-        self.requests.refused() + self.local_reads.refused() + self.long_reads.refused()
+        self.shares().map(FairShare::refused).iter().sum()
     }
+
+    fn shares(&self) -> [&FairShare; 4] {
+        [&self.requests, &self.local_reads, &self.long_reads, &self.decoded_parts]
+    }
+}
+
+/// Returns the parts of an encoded transaction, for [`Overload::decoding`].
+pub(crate) fn txn_parts(encoded: &[u8]) -> usize {
+    // A part takes at least two bytes.
+    txn_size::parts(encoded, DECODED_PARTS_MAX.min(encoded.len() / 2))
 }
 
 /// Returns whether a range may read many keys in the given state.

@@ -1,0 +1,76 @@
+//! Transactions of very many operations take far more memory decoded than on the wire. So they take turns.
+
+use futures::future::join_all;
+use taffrail_e2e::hostile::send_empty_operations;
+use taffrail_e2e::requests::{op_put, op_txn, txn};
+use taffrail_e2e::{Client, Member, process};
+
+const CLIENTS: usize = 12;
+const TOO_MANY: &str = "etcdserver: too many operations in txn request";
+
+async fn patient_member() -> Member {
+    let flags = ["--max-request-wait=10m", "--max-long-reads=12"];
+    Member::builder().flags(flags).start().await
+}
+
+/// `send` gets the number of clients.
+async fn assert_many_take_little_more_memory_than_one(send: impl AsyncFn(&Member, usize)) {
+    let member = patient_member().await;
+    let peak = || process::peak_rss_mib(member.pid().unwrap()).unwrap();
+    let idle = peak();
+    send(&member, 1).await;
+    let one = peak() - idle;
+    send(&member, CLIENTS).await;
+    let many = peak() - idle;
+    assert!(many < 4.0 * one, "{one} MiB for one client, {many} MiB for {CLIENTS}");
+}
+
+fn empty_ranges(operations: usize) -> String {
+    format!(
+        r#"{{"success":[{}]}}"#,
+        vec![r#"{"request_range":{}}"#; operations].join(",")
+    )
+}
+
+async fn assert_too_many(member: &Member, json: &str) {
+    let response = Client::new(member.address()).http_post("/v3/kv/txn", json).await;
+    assert!(
+        response.status == 400 && response.body.contains(TOO_MANY),
+        "{response:?}"
+    );
+}
+
+#[tokio::test]
+async fn many_clients_take_little_more_memory_than_one() {
+    assert_many_take_little_more_memory_than_one(async |member, clients| {
+        let refusals = send_empty_operations(member, clients, 1_000_000).await;
+        assert_eq!(refusals, vec![TOO_MANY; clients]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn many_clients_with_json_take_little_more_memory_than_one() {
+    let json = empty_ranges(50_000);
+    assert_many_take_little_more_memory_than_one(async |member, clients| {
+        join_all((0..clients).map(|_| assert_too_many(member, &json))).await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn json_with_too_many_objects_is_refused_before_it_is_parsed() {
+    let cut_off = empty_ranges(70_000).replace("]}", "");
+    assert_too_many(&Member::fresh().await, &cut_off).await;
+}
+
+#[tokio::test]
+async fn valid_transactions_of_many_operations_all_succeed() {
+    let member = patient_member().await;
+    let inner = |outer| (0..60).map(move |n| op_put(format!("{outer}/{n}"), "")).collect();
+    let operations = (0..60).map(|outer| op_txn(txn(vec![], inner(outer), vec![])));
+    let request = txn(vec![], operations.collect(), vec![]);
+    let answers = join_all((0..3).map(|_| member.txn(request.clone()))).await;
+    assert!(answers.iter().all(|answer| answer.responses.len() == 60));
+    assert_eq!(member.metric("taffrail_requests_waiting").await, 0);
+}
