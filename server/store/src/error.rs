@@ -95,6 +95,8 @@ pub enum StoreFailure {
     /// The engine's own error only says that it is poisoned.
     #[error("the storage engine has stopped writing, because an earlier write failed: is the disk full or broken?")]
     Stopped,
+    #[error("the storage engine has stopped writing, and has finished no table for two minutes: does the disk hang?")]
+    Stalled,
     #[error("storage engine: {0}")]
     Engine(fjall::Error),
     #[error("stored record is damaged: {0}")]

@@ -25,17 +25,16 @@ pub(crate) struct MemtableLimits {
     /// Sizes are checked when this much has been written.
     step_bytes: u64,
     checked_bytes: AtomicU64,
-    /// The last check of each keyspace that has a sealed memtable.
-    unfinished: Mutex<Vec<Option<Unfinished>>>,
+    unfinished: Mutex<Unfinished>,
     /// All memtables that were seen while they were written to. The engine does not count those of old states.
     seen: Mutex<Vec<Weak<Memtable>>>,
 }
 
-/// A keyspace that waits for the engine's worker.
-#[derive(Clone, Copy)]
+/// How long sealed memtables have waited for the engine's worker to write any of them.
+#[derive(Default)]
 struct Unfinished {
-    /// Changes with each table that is written.
-    version: u64,
+    /// For each keyspace, the highest sequence number in its tables.
+    written: Vec<Option<u64>>,
     checks: u32,
 }
 
@@ -50,7 +49,7 @@ impl MemtableLimits {
                 .collect(),
             step_bytes: smallest / 32,
             checked_bytes: AtomicU64::new(0),
-            unfinished: Mutex::new(vec![None; keyspaces.len()]),
+            unfinished: Mutex::default(),
             seen: Mutex::default(),
         }
     }
@@ -131,20 +130,19 @@ impl Engine {
     pub(crate) fn check_progress(&self) -> Result<(), StoreFailure> {
         let limits = &self.memtables;
         let mut unfinished = limits.unfinished.lock().unwrap_or_else(PoisonError::into_inner);
-        for ((keyspace, _), last) in limits.keyspaces.iter().zip(unfinished.iter_mut()) {
-            let version = keyspace.tree.current_version().id();
-            let checks = match *last {
-                _ if keyspace.tree.sealed_memtable_count() == 0 => {
-                    *last = None;
-                    continue;
-                }
-                Some(before) if before.version == version => before.checks + 1,
-                _ => 0,
-            };
-            if checks > IDLE_CHECKS_MAX {
-                return Err(StoreFailure::Stopped);
-            }
-            *last = Some(Unfinished { version, checks });
+        if !limits.any_sealed() {
+            *unfinished = Unfinished::default();
+            return Ok(());
+        }
+        // One worker writes for all keyspaces. On a slow disk, one of them may wait long behind the others.
+        let keyspaces = limits.keyspaces.iter();
+        let written = Vec::from_iter(keyspaces.map(|(keyspace, _)| keyspace.tree.get_highest_persisted_seqno()));
+        if written != unfinished.written {
+            *unfinished = Unfinished { written, checks: 0 };
+        }
+        unfinished.checks += 1;
+        if unfinished.checks > IDLE_CHECKS_MAX {
+            return Err(StoreFailure::Stalled);
         }
         Ok(())
     }
@@ -216,6 +214,22 @@ mod tests {
     }
 
     #[test]
+    fn a_memtable_may_wait_long_while_those_of_other_keyspaces_are_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, mut applier) = Store::open(dir.path(), &Options::default()).unwrap();
+        let engine = store.shared().newest().engine.clone();
+        applier.apply(&[put(1)]).unwrap();
+        // The worker is not told about this one.
+        engine.log.tree.rotate_memtable().unwrap();
+        for index in 2..6 {
+            applier.apply(&[put(index)]).unwrap();
+            engine.current.rotate_memtable_and_wait().unwrap();
+            (0..IDLE_CHECKS_MAX).for_each(|_| engine.check_progress().unwrap());
+        }
+        assert!(matches!(engine.check_progress(), Err(StoreFailure::Stalled)));
+    }
+
+    #[test]
     fn writes_wait_for_a_slow_disk_before_memory_grows() {
         let dir = tempfile::tempdir().unwrap();
         let (store, mut applier) = Store::open(dir.path(), &options()).unwrap();
@@ -227,8 +241,8 @@ mod tests {
             while engine.current.tree.sealed_memtable_count() < SEALED_MAX {
                 thread::yield_now();
             }
-            let stopped = (0..200).map(|_| engine.check_progress()).find(Result::is_err);
-            assert!(matches!(stopped, Some(Err(StoreFailure::Stopped))));
+            let stopped = (0..1000).map(|_| engine.check_progress()).find(Result::is_err);
+            assert!(matches!(stopped, Some(Err(StoreFailure::Stalled))));
             // Enough time for ten times as much.
             thread::sleep(FLUSH_PAUSE * 100);
             let bytes = engine.database.write_buffer_size();
