@@ -1,7 +1,7 @@
 //! Overloads upstream etcd and Taffrail with single clients, on the same machine, one after the other.
 //!
 //! `cargo run --profile dist -p taffrail-e2e --bin hostile [-- --only NAME]` prints a table. It needs the programs of
-//! `e2e/tools/build`, and exits with 1 if another client of Taffrail had to wait too long.
+//! `e2e/tools/build`, and exits with 1 if another client of Taffrail had to wait too long or lost its lease.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -43,17 +43,21 @@ async fn main() -> Result<ExitCode> {
          MiB at most: etcd | taffrail |"
     );
     println!("|---|---|---|---|---|---|---|---|---|");
-    let mut too_long = false;
+    let mut has_suffered = false;
     for attack in ATTACKS.iter().filter(|attack| attack.name.contains(&args.only)) {
         let upstream = match &upstream {
             Some(program) => Some(hostile::run(attack, program).await),
             None => None,
         };
         let taffrail = hostile::run(attack, &taffrail).await;
-        too_long |= taffrail.longest_put > Duration::from_millis(args.put_max_ms);
+        has_suffered |= taffrail.lost_lease || taffrail.longest_put > Duration::from_millis(args.put_max_ms);
         print_row(attack.name, upstream, taffrail);
     }
-    Ok(if too_long { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(if has_suffered {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
 fn print_row(name: &str, upstream: Option<Outcome>, taffrail: Outcome) {
@@ -61,7 +65,10 @@ fn print_row(name: &str, upstream: Option<Outcome>, taffrail: Outcome) {
         let upstream = upstream.as_ref().map_or_else(|| "-".to_owned(), figure);
         format!("{upstream} | {}", figure(&taffrail))
     };
-    let put = figure(|outcome| format!("{} ms", outcome.longest_put.as_millis()));
+    let put = figure(|outcome| {
+        let lease = if outcome.lost_lease { ", lease lost" } else { "" };
+        format!("{} ms{lease}", outcome.longest_put.as_millis())
+    });
     let files = figure(|outcome| outcome.files_left.to_string());
     let memory = figure(|outcome| outcome.memory_left_mib.to_string());
     let peak = figure(|outcome| outcome.memory_peak_mib.to_string());

@@ -36,7 +36,7 @@ enum Kind {
     WrongPasswords,
     UnreadSnapshots,
     EmptiedQueue,
-    LargeJson,
+    Json { operations: usize },
     EmptyOperations,
     ResumingStreams,
     LargeDeletion,
@@ -52,7 +52,7 @@ const fn attack(kind: Kind, name: &'static str) -> Attack {
     Attack { name, flags, tls, kind }
 }
 
-pub const ATTACKS: [Attack; 16] = [
+pub const ATTACKS: [Attack; 17] = [
     attack(Kind::OverlappingTxn, "transaction of 2 MB whose operations may overlap"),
     attack(Kind::LeavingWatchers, "100,000 equal watchers leave at once"),
     attack(Kind::ResumingWatchers, "1,000 watchers resume 100,000 events ago"),
@@ -69,7 +69,15 @@ pub const ATTACKS: [Attack; 16] = [
         Kind::EmptiedQueue,
         "4 clients look for the first of 300,000 deleted keys",
     ),
-    attack(Kind::LargeJson, "16 clients post 4 MB of JSON that is refused"),
+    attack(
+        Kind::Json { operations: 185_000 },
+        "16 clients post 4 MB of JSON that is refused",
+    ),
+    // Two objects each. Taffrail refuses more than 131,072 without parsing them.
+    attack(
+        Kind::Json { operations: 65_000 },
+        "16 clients post 1.4 MB of JSON that must be parsed",
+    ),
     attack(Kind::EmptyOperations, "16 clients send a million empty operations"),
     attack(
         Kind::ResumingStreams,
@@ -96,7 +104,6 @@ const SNAPSHOTS: usize = 20;
 const QUEUE_KEYS: usize = 300_000;
 const CONSUMERS: usize = 4;
 const JSON_CLIENTS: usize = 16;
-const JSON_BYTES: usize = 3_900_000;
 const STREAMS: usize = 400;
 const FOREIGN_PUTS: usize = 200_000;
 const DELETED_KEYS: usize = 50_000;
@@ -134,7 +141,7 @@ impl Attack {
             Kind::OverlappingTxn
             | Kind::LeavingWatchers
             | Kind::SilentConnections
-            | Kind::LargeJson
+            | Kind::Json { .. }
             | Kind::EmptyOperations => {}
         }
     }
@@ -156,7 +163,7 @@ impl Attack {
             Kind::WrongPasswords => guess_passwords(member).await,
             Kind::UnreadSnapshots => leave_snapshots_unread(member).await,
             Kind::EmptiedQueue => look_for_the_first(member).await,
-            Kind::LargeJson => post_json(member).await,
+            Kind::Json { operations } => post_json(member, operations).await,
             Kind::EmptyOperations => drop(send_empty_operations(member, 16, 1_000_000).await),
             Kind::ResumingStreams => resume_streams(member).await,
             Kind::LargeDeletion => drop(member.kv().delete_range(requests::delete_range("fill/", "fill0")).await),
@@ -304,10 +311,9 @@ async fn look_for_the_first(member: &Member) {
     let _ = tokio::time::timeout(REPEATED, join_all(consumers)).await;
 }
 
-async fn post_json(member: &Member) {
-    let operation = r#"{"request_range":{}},"#;
-    let many = operation.repeat(JSON_BYTES / operation.len());
-    let body = format!(r#"{{"success":[{many}{{"request_range":{{}}}}]}}"#);
+async fn post_json(member: &Member, operations: usize) {
+    let many = vec![r#"{"request_range":{}}"#; operations].join(",");
+    let body = format!(r#"{{"success":[{many}]}}"#);
     let clients = (0..JSON_CLIENTS).map(|_| async {
         let client = Client::new(member.address());
         loop {

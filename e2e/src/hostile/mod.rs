@@ -1,7 +1,7 @@
 //! Clients that overload a member within the protocol, beside an ordinary client.
 //!
-//! Measured are the longest time the ordinary client waits for a put, and whether memory and open files are released
-//! after the attack.
+//! Measured are the longest time the ordinary client waits for a put, whether it keeps its lease, and whether memory and
+//! open files are released after the attack.
 
 mod attacks;
 mod ordinary;
@@ -22,6 +22,7 @@ const RECOVERY_MAX: Duration = Duration::from_secs(20);
 #[derive(Debug, Clone, Copy)]
 pub struct Outcome {
     pub longest_put: Duration,
+    pub lost_lease: bool,
     /// Open sockets and deleted files after the attack, less those before it.
     pub files_left: i64,
     pub memory_left_mib: i64,
@@ -40,9 +41,9 @@ pub async fn run(attack: &Attack, program: &Path) -> Outcome {
     let member = builder.start().await;
     attack.prepare(&member).await;
     let before = Usage::of(&member);
-    let ordinary = OrdinaryClient::start(&member, attack.needs_login(), tls);
+    let ordinary = OrdinaryClient::start(&member, attack.needs_login(), tls).await;
     attack.run(&member).await;
-    let longest_put = ordinary.stop();
+    let experience = ordinary.stop();
     let deadline = Instant::now() + RECOVERY_MAX;
     let mut after = Usage::of(&member);
     while after.files > before.files && Instant::now() < deadline {
@@ -50,7 +51,8 @@ pub async fn run(attack: &Attack, program: &Path) -> Outcome {
         after = Usage::of(&member);
     }
     Outcome {
-        longest_put,
+        longest_put: experience.longest_put,
+        lost_lease: experience.lost_lease,
         files_left: after.files - before.files,
         memory_left_mib: after.memory_mib - before.memory_mib,
         memory_peak_mib: after.memory_peak_mib,
