@@ -1,4 +1,4 @@
-//! Adapts the caches and buffers of the store to the memory that the member may use.
+//! Adapts caches, buffers and the size of requests to the memory that the member may use.
 
 use std::fs::read_to_string;
 use std::path::Path;
@@ -8,6 +8,9 @@ use taffrail_store::backup::RestoreOptions;
 
 /// With less, every read would go to the disk, and tables would be tiny.
 const BYTES_MIN: u64 = 64 << 20;
+
+/// A small put in a transaction takes about a fifth of this while it runs, and so does an object of JSON.
+const BYTES_PER_TXN_PART: u64 = 8 << 10;
 
 /// What the member should get by with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +33,11 @@ impl MemoryLimit {
             cached_bytes_max: self.bytes / 2,
             ..RestoreOptions::default()
         }
+    }
+
+    /// Returns how many compares and operations one transaction may have.
+    pub fn txn_parts_max(self) -> usize {
+        usize::try_from(self.bytes / BYTES_PER_TXN_PART).unwrap_or(usize::MAX)
     }
 
     /// The store uses at most half of the memory: there are two memtables of this size, and two more while these are

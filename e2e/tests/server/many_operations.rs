@@ -2,14 +2,15 @@
 
 use futures::future::join_all;
 use taffrail_e2e::hostile::send_empty_operations;
-use taffrail_e2e::requests::{op_put, op_txn, txn};
+use taffrail_e2e::requests::{get, op_put, op_txn, txn};
 use taffrail_e2e::{Client, Member, process};
 
 const CLIENTS: usize = 12;
 const TOO_MANY: &str = "etcdserver: too many operations in txn request";
 
 async fn patient_member() -> Member {
-    let flags = ["--max-request-wait=10m", "--max-long-reads=12"];
+    let memory = "--max-memory-bytes=8589934592";
+    let flags = ["--max-request-wait=10m", "--max-long-reads=12", memory];
     Member::builder().flags(flags).start().await
 }
 
@@ -62,6 +63,26 @@ async fn many_clients_with_json_take_little_more_memory_than_one() {
 async fn json_with_too_many_objects_is_refused_before_it_is_parsed() {
     let cut_off = empty_ranges(70_000).replace("]}", "");
     assert_too_many(&Member::fresh().await, &cut_off).await;
+}
+
+#[tokio::test]
+async fn a_member_refuses_what_it_has_no_memory_to_decode() {
+    let member = Member::builder().flags(["--max-memory-bytes=134217728"]).start().await;
+    let peak = || process::peak_rss_mib(member.pid().unwrap()).unwrap();
+    let idle = peak();
+    assert_eq!(send_empty_operations(&member, 1, 1_000_000).await, [TOO_MANY]);
+    assert_too_many(&member, &empty_ranges(60_000)).await;
+    assert!(peak() - idle < 64.0, "from {idle} to {} MiB", peak());
+}
+
+#[tokio::test]
+async fn max_txn_ops_holds_however_little_memory_there_is() {
+    let flags = ["--max-memory-bytes=67108864", "--max-txn-ops=20000"];
+    let member = Member::builder().flags(flags).start().await;
+    let ranges = txn(vec![], vec![get("k").into(); 20_000], vec![]);
+    assert_eq!(member.txn(ranges).await.responses.len(), 20_000);
+    let json = empty_ranges(5_000).replace("{}", r#"{"key":"aw=="}"#);
+    assert_eq!(member.http_post("/v3/kv/txn", &json).await.status, 200);
 }
 
 #[tokio::test]

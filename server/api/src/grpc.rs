@@ -28,7 +28,7 @@ use crate::caller::{EndWithoutLeader, requires_leader};
 use crate::decompress::{decompress, is_compressed};
 use crate::methods::{Kind, Method};
 use crate::metrics::grpc::{Call, GrpcMetrics};
-use crate::overload::{Sender, txn_parts};
+use crate::overload::{Sender, run_to_completion};
 use crate::status::{INVALID_CLIENT_API_VERSION, WireError};
 use crate::trace::Span;
 use crate::{Api, GRPC_OVERHEAD_BYTES, frame};
@@ -167,13 +167,16 @@ async fn admit_txn(
     };
     // tonic refuses an incomplete message without decoding it.
     let encoded = frame::head(&message).and_then(|(length, rest)| rest.get(..length));
-    let (sender, parts) = (Sender::of(&head.extensions), encoded.map_or(0, txn_parts));
-    let _slot = match api.0.overload.decoding(&sender, parts).await {
+    let sender = Sender::of(&head.extensions);
+    let slot = match api.0.overload.decoding_txn(&sender, encoded.unwrap_or_default()).await {
         Ok(slot) => slot,
         Err(refusal) => return Ok(Status::from(refusal).into_http()),
     };
     let body: RequestBody = Either::Right(Body::new(Full::new(message)));
-    kv.call(Request::from_parts(head, body)).await
+    let call = kv.call(Request::from_parts(head, body));
+    let Some(slot) = slot else { return call.await };
+    let answer = run_to_completion(slot, call).await;
+    answer.unwrap_or_else(|lost| Ok(lost.into_http()))
 }
 
 /// The same texts as Go's gRPC server.

@@ -95,7 +95,7 @@ impl Api {
         Api(Arc::new(Inner {
             slow: slow_log::SlowCallLog::new(config.warning_unary_request_duration),
             defragmenting: health::Defragmenting::default(),
-            overload: overload::Overload::new(&config.overload),
+            overload: overload::Overload::new(&config.overload, config.txn_ops_max),
             usage: overload::UsageStatistics::default(),
             watchers: overload::WatcherCounts::default(),
             grpc_metrics: Arc::new(metrics::grpc::GrpcMetrics::new(config.extensive_metrics)),

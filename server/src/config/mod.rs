@@ -105,6 +105,7 @@ impl Config {
             log: LogSizes::default(),
             unsafe_no_fsync: bool_flag(settings, "unsafe-no-fsync")?,
         };
+        let memory = memory_limit(number_flag(settings, "max-memory-bytes")?);
         let api = ApiConfig {
             txn_ops_max: number_flag(settings, "max-txn-ops")?,
             storage_version: storage_version_of(&version),
@@ -112,7 +113,7 @@ impl Config {
             warning_unary_request_duration: duration_flag(settings, "warning-unary-request-duration")?,
             stop_on_defrag: is_on("StopGRPCServiceOnDefrag"),
             http: http::new(settings)?,
-            overload: overload(settings)?,
+            overload: overload(settings, memory)?,
             features: features.clone(),
         };
         let compact_hash_check_interval = compact_hash_check_interval(settings)?;
@@ -159,7 +160,7 @@ impl Config {
             ping_timeout: duration_flag(settings, "grpc-keepalive-timeout")?,
             reuse_port: bool_flag(settings, "socket-reuse-port")?,
             initial_corrupt_check: is_on("InitialCorruptCheck"),
-            memory: memory_limit(number_flag(settings, "max-memory-bytes")?),
+            memory,
             start_defrag_threshold_bytes: megabytes(settings, "bootstrap-defrag-threshold-megabytes")?,
             sample_allocations: bool_flag(settings, "enable-pprof")?,
             tracing: tracing::new(settings)?,
@@ -201,7 +202,7 @@ fn parse_bool(text: &str) -> Result<bool> {
     }
 }
 
-fn overload(settings: &Settings) -> Result<OverloadConfig> {
+fn overload(settings: &Settings, memory: MemoryLimit) -> Result<OverloadConfig> {
     let requests_max = number_flag(settings, "max-requests")?;
     ensure!(requests_max > 0, "--max-requests must be >0");
     let long_reads_max = match number_flag(settings, "max-long-reads")? {
@@ -212,6 +213,7 @@ fn overload(settings: &Settings) -> Result<OverloadConfig> {
         requests_max,
         long_reads_max,
         wait_max: duration_flag(settings, "max-request-wait")?,
+        txn_parts_max: memory.txn_parts_max(),
     })
 }
 

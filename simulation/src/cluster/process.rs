@@ -229,6 +229,7 @@ fn api_config() -> ApiConfig {
             requests_max: 1_000,
             long_reads_max: 4,
             wait_max: Duration::from_secs(1),
+            txn_parts_max: 128 << 10,
         },
     }
 }

@@ -9,18 +9,11 @@ use tonic::{Code, Status};
 
 use super::{documents, json};
 use crate::overload::Sender;
-use crate::status::{TIMED_OUT, TOO_MANY_OPS, TOO_MANY_REQUESTS};
+use crate::status::{TIMED_OUT, TOO_MANY_REQUESTS};
 use crate::{Api, frame};
 
 /// Shorter documents take less than a millisecond.
 const SHORT_BYTES_MAX: usize = 16 << 10;
-
-/// A parsed object takes about a kilobyte. A request may have this many, or as many as `--max-txn-ops` needs.
-const OBJECTS_MAX: usize = 128 << 10;
-/// A compare, and two objects for an operation in each branch.
-const OBJECTS_PER_TXN_OP: usize = 5;
-/// An object takes as much memory as this many operations of a decoded transaction.
-const PARTS_PER_OBJECT: usize = 8;
 
 /// Converts for one client.
 pub(super) struct Converter {
@@ -34,11 +27,7 @@ impl Converter {
         let count =
             |document: &Bytes| Ok([b'{', b','].map(|mark| document.iter().filter(|byte| **byte == mark).count()));
         let [objects, commas] = self.convert(document.clone(), count).await?;
-        if objects > OBJECTS_MAX.max(self.api.0.config.txn_ops_max.saturating_mul(OBJECTS_PER_TXN_OP)) {
-            return Err(TOO_MANY_OPS.into());
-        }
-        let parts = PARTS_PER_OBJECT * objects + commas;
-        let slot = self.api.0.overload.decoding(&self.sender, parts).await?;
+        let slot = self.api.0.overload.parsing_json(&self.sender, objects, commas).await?;
         let descriptor = descriptor.clone();
         let parse = move |document: &Bytes| {
             let _slot = slot;

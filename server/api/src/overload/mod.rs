@@ -18,10 +18,10 @@ use axum::http::Extensions;
 use taffrail_member::{Caller, View};
 use taffrail_proto::etcdserverpb::request_op::Request as Operation;
 use taffrail_proto::etcdserverpb::{RangeRequest, TxnRequest};
-use tonic::Request;
+use tonic::{Request, Status};
 
 use crate::ClientCertificate;
-use crate::status::{TOO_MANY_REQUESTS, WireError};
+use crate::status::{TOO_MANY_OPS, TOO_MANY_REQUESTS, WireError};
 use fair_share::FairShare;
 
 pub(crate) use fair_share::RequestSlot;
@@ -41,6 +41,15 @@ const DECODED_PARTS_MAX: usize = 128 << 10;
 /// Requests with at most this many parts do not wait before they are decoded.
 const FEW_PARTS_MAX: usize = 1024;
 
+/// A parsed object of JSON takes about a kilobyte, as much as this many parts of a decoded transaction.
+const PARTS_PER_OBJECT: usize = 8;
+
+/// A request in JSON may have this many objects, however much memory there is.
+const OBJECTS_MAX: usize = 128 << 10;
+
+/// A compare, and two objects for an operation in each branch.
+const OBJECTS_PER_TXN_OP: usize = 5;
+
 /// Limits on concurrent requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OverloadConfig {
@@ -50,6 +59,9 @@ pub struct OverloadConfig {
     pub long_reads_max: usize,
     /// Maximum time a request waits before it is rejected.
     pub wait_max: Duration,
+    /// Maximum number of compares and operations that one transaction has memory for, with those of nested ones.
+    /// The same holds for the objects of a request in JSON.
+    pub txn_parts_max: usize,
 }
 
 pub(crate) struct Overload {
@@ -59,15 +71,21 @@ pub(crate) struct Overload {
     local_reads: FairShare,
     long_reads: FairShare,
     decoded_parts: FairShare,
+    txn_parts_max: usize,
+    objects_max: usize,
 }
 
 impl Overload {
-    pub fn new(config: &OverloadConfig) -> Self {
+    /// A transaction without nested ones may always have `txn_ops_max` operations.
+    pub fn new(config: &OverloadConfig, txn_ops_max: usize) -> Self {
+        let allowed = txn_ops_max.saturating_mul(OBJECTS_PER_TXN_OP);
         Overload {
             requests: FairShare::new(config.requests_max * REQUEST_BYTES_MIN, config.wait_max),
             local_reads: FairShare::new(config.requests_max, config.wait_max),
             long_reads: FairShare::new(config.long_reads_max, config.wait_max),
-            decoded_parts: FairShare::new(DECODED_PARTS_MAX, config.wait_max),
+            decoded_parts: FairShare::new(DECODED_PARTS_MAX.min(config.txn_parts_max), config.wait_max),
+            txn_parts_max: config.txn_parts_max.max(allowed),
+            objects_max: OBJECTS_MAX.min(config.txn_parts_max).max(allowed),
         }
     }
 
@@ -90,9 +108,37 @@ impl Overload {
         self.long_reads.acquire(sender, 1).await.ok_or(TOO_MANY_REQUESTS)
     }
 
-    /// Waits until a request with this many parts may be decoded. Take the slot before any other, and hold it as long as
-    /// the decoded request.
-    pub async fn decoding(&self, sender: &Sender, parts: usize) -> Result<Option<RequestSlot>, WireError> {
+    /// Waits until a transaction may be decoded, and refuses one that there is no memory for. Take the slot before any
+    /// other, and hold it as long as the decoded request.
+    pub async fn decoding_txn(&self, sender: &Sender, encoded: &[u8]) -> Result<Option<RequestSlot>, WireError> {
+        // A part takes at least two bytes.
+        let may_be_refused = encoded.len() / 2 > self.txn_parts_max;
+        let enough = if may_be_refused {
+            self.txn_parts_max + 1
+        } else {
+            DECODED_PARTS_MAX
+        };
+        let parts = txn_size::parts(encoded, enough);
+        if parts > self.txn_parts_max {
+            return Err(TOO_MANY_OPS);
+        }
+        self.decoding(sender, parts).await
+    }
+
+    /// Like [`Overload::decoding_txn`], for JSON with this many objects and commas.
+    pub async fn parsing_json(
+        &self,
+        sender: &Sender,
+        objects: usize,
+        commas: usize,
+    ) -> Result<Option<RequestSlot>, WireError> {
+        if objects > self.objects_max {
+            return Err(TOO_MANY_OPS);
+        }
+        self.decoding(sender, PARTS_PER_OBJECT * objects + commas).await
+    }
+
+    async fn decoding(&self, sender: &Sender, parts: usize) -> Result<Option<RequestSlot>, WireError> {
         if parts <= FEW_PARTS_MAX {
             return Ok(None);
         }
@@ -113,10 +159,18 @@ impl Overload {
     }
 }
 
-/// Returns the parts of an encoded transaction, for [`Overload::decoding`].
-pub(crate) fn txn_parts(encoded: &[u8]) -> usize {
-    // A part takes at least two bytes.
-    txn_size::parts(encoded, DECODED_PARTS_MAX.min(encoded.len() / 2))
+/// Runs work that cannot be cancelled, so it holds its slot even if its client disconnects. Otherwise a client that
+/// retries could start any amount of it.
+pub(crate) async fn run_to_completion<T: Send + 'static>(
+    slot: RequestSlot,
+    work: impl Future<Output = T> + Send + 'static,
+) -> Result<T, Status> {
+    let running = tokio::spawn(async move {
+        let answer = work.await;
+        drop(slot);
+        answer
+    });
+    running.await.map_err(|lost| Status::internal(lost.to_string()))
 }
 
 /// Returns whether a range may read many keys in the given state.

@@ -1,26 +1,28 @@
 //! Counts the parts of an encoded transaction without decoding it.
 
-use prost::encoding::{WireType, decode_key, decode_varint};
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 /// The field of a `RequestOp` that contains another transaction.
 const REQUEST_TXN: u32 = 4;
-/// The field of a `TxnRequest` with its compares. Its other two contain operations.
-const COMPARE: u32 = 1;
+/// The fields of a `TxnRequest` that contain operations.
+const SUCCESS: u32 = 2;
+const FAILURE: u32 = 3;
 /// prost refuses deeper messages.
 const DEPTH_MAX: usize = 100;
 
-/// Returns how many compares and operations a transaction has, with those of nested ones. Returns
-/// `parts_max` if there are more, or if it cannot be read. The time depends on `parts_max`, not on the size.
+/// Returns how many compares and operations a transaction has, with those of nested ones, but at most `parts_max`. If it
+/// is malformed, these are the ones before that place, where decoding ends too.
 pub(super) fn parts(txn: &[u8], parts_max: usize) -> usize {
     let mut left = parts_max;
-    count_txn(txn, 0, &mut left).map_or(parts_max, |()| parts_max - left)
+    count_txn(txn, 0, &mut left);
+    parts_max - left
 }
 
 fn count_txn(mut txn: &[u8], depth: usize, left: &mut usize) -> Option<()> {
     while !txn.is_empty() {
-        *left = left.checked_sub(1).filter(|_| depth < DEPTH_MAX)?;
         let (number, content) = take_field(&mut txn)?;
-        if number != COMPARE {
+        *left = left.checked_sub(1).filter(|_| depth < DEPTH_MAX)?;
+        if let SUCCESS | FAILURE = number {
             count_operation(content, depth + 1, left)?;
         }
     }
@@ -38,11 +40,13 @@ fn count_operation(mut operation: &[u8], depth: usize, left: &mut usize) -> Opti
     Some(())
 }
 
-/// Removes the first field, and returns its number and content. All fields of both messages are messages.
+/// Removes the first field, and returns its number, and its content if it can be a message.
 fn take_field<'a>(message: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
-    let (number, WireType::LengthDelimited) = decode_key(message).ok()? else {
-        return None;
-    };
+    let (number, kind) = decode_key(message).ok()?;
+    if kind != WireType::LengthDelimited {
+        skip_field(kind, number, message, DecodeContext::default()).ok()?;
+        return Some((number, &[]));
+    }
     let length = usize::try_from(decode_varint(message).ok()?).ok()?;
     Some((number, message.split_off(..length)?))
 }
@@ -80,14 +84,31 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_counts_as_the_most() {
+    fn unknown_fields_do_not_hide_what_follows_them() {
+        let operations = txn(0, vec![RequestOp::default(); 50]).encode_to_vec();
+        // Field 9 as a number, as bytes that are no message, and as a group.
+        for unknown in [&[0x48, 1][..], &[0x4a, 1, 0xff], &[0x4b, 0x4c]] {
+            let outer = [unknown, &operations].concat();
+            let inner = [&[0x12, unknown.len() as u8], unknown, &operations].concat();
+            for encoded in [outer, inner] {
+                assert!(TxnRequest::decode(&encoded[..]).is_ok());
+                assert_eq!(parts(&encoded, 1000), 101);
+            }
+        }
+    }
+
+    #[test]
+    fn counting_ends_where_decoding_fails() {
         let whole = txn(1, vec![PutRequest::new("key", "value").into()]).encode_to_vec();
-        assert_eq!(parts(&whole[..whole.len() - 1], 1000), 1000);
+        assert_eq!(parts(&whole[..whole.len() - 1], 1000), 2);
         let around = |inner, _| TxnRequest {
             success: vec![nested(inner)],
             ..TxnRequest::default()
         };
-        let deep = (0..DEPTH_MAX).fold(TxnRequest::default(), around);
-        assert_eq!(parts(&deep.encode_to_vec(), 1000), 1000);
+        let deep = |levels| (0..levels).fold(TxnRequest::default(), around).encode_to_vec();
+        for levels in 45..55 {
+            let is_counted = parts(&deep(levels), 1000) == levels;
+            assert_eq!(is_counted, TxnRequest::decode(&deep(levels)[..]).is_ok(), "{levels}");
+        }
     }
 }

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcResult;
 use super::in_process_client::InProcessClient;
 use super::range_stream;
-use crate::overload::{RequestSlot, Sender, is_long, is_long_txn};
+use crate::overload::{Sender, is_long, is_long_txn, run_to_completion};
 use crate::status::{self, NO_RANGE_STREAM};
 use crate::{Api, validate};
 
@@ -166,20 +166,6 @@ impl Api {
         let request = checked.map_err(|lost| Status::internal(lost.to_string()))??;
         Ok((request, bytes))
     }
-}
-
-/// Runs a long read to completion. It cannot be cancelled, so it holds its slot even if its client disconnects.
-/// Otherwise a client that retries could start any number of them.
-async fn run_to_completion<T: Send + 'static>(
-    slot: RequestSlot,
-    read: impl Future<Output = T> + Send + 'static,
-) -> Result<T, Status> {
-    let reading = tokio::spawn(async move {
-        let answer = read.await;
-        drop(slot);
-        answer
-    });
-    reading.await.map_err(|lost| Status::internal(lost.to_string()))
 }
 
 /// Returns the first key that a transaction compares or accesses, for the usage statistics.
