@@ -1,6 +1,7 @@
 //! A minimal HTTP/1.1 client.
 
 use std::io;
+use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -66,11 +67,27 @@ pub async fn request_over(
     parse(exchange(stream, method, path, "Host: member\r\n", body).await)
 }
 
+/// For a request that waits behind others, and so may take longer than [`wait::TIMEOUT`].
+pub async fn post_within(limit: Duration, address: &str, path: &str, body: &str) -> Response {
+    let sent = send(connect(address).await, "POST", path, "Host: member\r\n", body);
+    parse(wait::timeout_after(path, limit, sent).await)
+}
+
 async fn connect(address: &str) -> TcpStream {
     TcpStream::connect(address).await.expect("the member listens")
 }
 
 async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    method: &str,
+    path: &str,
+    headers: &str,
+    body: &str,
+) -> Vec<u8> {
+    wait::timeout(path, send(stream, method, path, headers, body)).await
+}
+
+async fn send(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     method: &str,
     path: &str,
@@ -79,13 +96,13 @@ async fn exchange(
 ) -> Vec<u8> {
     let length = body.len();
     let head = format!("{method} {path} HTTP/1.1\r\n{headers}Connection: close\r\nContent-Length: {length}\r\n\r\n");
-    let response = wait::timeout(path, async {
+    let response = async {
         stream.write_all(head.as_bytes()).await?;
         stream.write_all(body.as_bytes()).await?;
         let mut response = Vec::new();
         stream.read_to_end(&mut response).await?;
         io::Result::Ok(response)
-    });
+    };
     response.await.expect("the member answers")
 }
 

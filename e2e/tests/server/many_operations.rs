@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use taffrail_e2e::hostile::send_empty_operations;
 use taffrail_e2e::requests::{get, op_put, op_txn, txn};
-use taffrail_e2e::{Client, Member, process};
+use taffrail_e2e::{Member, http, process, wait};
 
 const CLIENTS: usize = 12;
 const TOO_MANY: &str = "etcdserver: too many operations in txn request";
@@ -34,7 +34,9 @@ fn empty_ranges(operations: usize) -> String {
 }
 
 async fn assert_too_many(member: &Member, json: &str) {
-    let response = Client::new(member.address()).http_post("/v3/kv/txn", json).await;
+    // The last client waits for the turns of all others.
+    let limit = wait::TIMEOUT * CLIENTS as u32;
+    let response = http::post_within(limit, &member.address(), "/v3/kv/txn", json).await;
     assert!(
         response.status == 400 && response.body.contains(TOO_MANY),
         "{response:?}"
