@@ -28,6 +28,8 @@ const SHUTDOWN_MAX: Duration = Duration::from_secs(1);
 /// Time until the member must have begun to shut down after a signal. An only member writes its log on the thread that
 /// shuts it down, and the disk may hang.
 const SIGNAL_UNHEARD_MAX: Duration = Duration::from_secs(5);
+/// As much as a main thread has.
+const CONSENSUS_STACK_BYTES: usize = 8 << 20;
 
 /// Runs a member until it is stopped by a signal or fails.
 pub fn run(config: Config, settings: &Settings) -> Result<()> {
@@ -46,7 +48,13 @@ pub fn run(config: Config, settings: &Settings) -> Result<()> {
         .thread_name("consensus")
         .enable_all()
         .build()?;
-    let result = consensus.block_on(run_member(config, &threads));
+    // The kernel gives a signal to the main thread, even while that waits for a disk and cannot handle it.
+    let result = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("consensus".into());
+        let run = || consensus.block_on(run_member(config, &threads));
+        let running = thread.stack_size(CONSENSUS_STACK_BYTES).spawn_scoped(scope, run)?;
+        running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    });
     clients.shut_down();
     probes.shut_down();
     consensus.shutdown_timeout(SHUTDOWN_MAX);

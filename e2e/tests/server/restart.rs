@@ -66,3 +66,20 @@ async fn a_member_that_is_ready_accepts_writes() {
         member.put(put("k", "v")).await;
     }
 }
+
+/// It could not handle a signal while a disk hangs.
+#[tokio::test]
+async fn the_main_thread_has_no_part_in_writes() {
+    let member = Member::fresh().await;
+    let pid = member.pid().unwrap();
+    let waits = || {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/status")).unwrap();
+        let count = |line: &str| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok();
+        status.lines().find_map(count).unwrap()
+    };
+    let before: u64 = waits();
+    for _ in 0..50 {
+        member.put(put("key", "value")).await;
+    }
+    assert!(waits() < before + 10, "from {before} to {}", waits());
+}
