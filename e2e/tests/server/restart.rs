@@ -67,7 +67,7 @@ async fn a_member_that_is_ready_accepts_writes() {
     }
 }
 
-/// It could not handle a signal while a disk hangs.
+/// The kernel gives signals to the main thread, which cannot handle them while it waits for a disk that hangs.
 #[tokio::test]
 async fn the_main_thread_has_no_part_in_writes() {
     let member = Member::fresh().await;
