@@ -92,8 +92,29 @@ async fn write(new: &Cluster, revision: &Revision, before: Option<Compare>) -> R
 /// A lease can have more scattered keys than fit into one request.
 fn explain(status: &Status) -> String {
     let why = status.message();
-    match why.contains("larger than max") || why.contains("too large") {
-        true => format!("{why}: start it with a larger `--max-request-bytes` until the switch"),
-        false => why.to_owned(),
+    if why.contains("larger than max") || why.contains("too large") {
+        format!("{why}: start it with a larger `--max-request-bytes` until the switch")
+    } else if why.contains("too many operations") {
+        format!(
+            "{why}: start it with a larger `--max-txn-ops` or, if it is Taffrail, with more memory until the switch"
+        )
+    } else {
+        why.to_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_names_the_limit_to_raise() {
+        let advice = |why| explain(&Status::invalid_argument(why));
+        assert!(advice("etcdserver: request is too large").contains("--max-request-bytes"));
+        assert!(advice("etcdserver: too many operations in txn request").contains("more memory"));
+        assert_eq!(
+            advice("etcdserver: key is not provided"),
+            "etcdserver: key is not provided"
+        );
     }
 }
