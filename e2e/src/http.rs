@@ -70,7 +70,7 @@ pub async fn request_over(
 /// For a request that waits behind others, and so may take longer than [`wait::TIMEOUT`].
 pub async fn post_within(limit: Duration, address: &str, path: &str, body: &str) -> Response {
     let sent = send(connect(address).await, "POST", path, "Host: member\r\n", body);
-    parse(wait::timeout_after(path, limit, sent).await)
+    parse(wait::timeout_within(path, limit, sent).await)
 }
 
 async fn connect(address: &str) -> TcpStream {

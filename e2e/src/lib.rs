@@ -11,6 +11,7 @@ pub mod child;
 pub mod client;
 pub mod cluster;
 pub mod collector;
+pub mod disk;
 pub mod history;
 pub mod hostile;
 pub mod http;

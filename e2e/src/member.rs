@@ -17,6 +17,8 @@ pub const READY: &str = "ready to serve client requests";
 #[derive(Default)]
 pub struct MemberBuilder {
     program: Option<PathBuf>,
+    /// A command that gets the program and its flags as further arguments.
+    starter: Vec<String>,
     args: Vec<String>,
     variables: Vec<(String, String)>,
     data_dir: Option<PathBuf>,
@@ -43,6 +45,11 @@ impl MemberBuilder {
     /// Runs this program instead of the one under test.
     pub fn program(mut self, program: &Path) -> Self {
         self.program = Some(program.to_path_buf());
+        self
+    }
+    /// Appends the member's command line to this command, which must replace itself with it.
+    pub fn started_by(mut self, command: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.starter = command.into_iter().map(Into::into).collect();
         self
     }
     /// Adds a flag, as `--name=value`.
@@ -143,6 +150,11 @@ impl Member {
     pub fn pid(&self) -> Option<u32> {
         self.process.pid()
     }
+    /// Returns a path that also leads to a disk that the running member has mounted for itself.
+    pub fn path_from_outside(&self, path: &Path) -> PathBuf {
+        let pid = self.pid().expect("the member runs");
+        format!("/proc/{pid}/root{}", path.display()).into()
+    }
     /// Returns what the member has logged since its last start.
     pub fn log(&self) -> String {
         self.process.log()
@@ -194,8 +206,9 @@ impl Member {
         assert!(!self.process.is_running(), "the member runs already");
         let options = &self.options;
         let program = options.program.as_deref().unwrap_or_else(|| program::taffrail());
-        let mut command = Command::new(program);
-        command.args(self.flags()).args(&options.args);
+        let mut words = options.starter.iter().map(Path::new).chain([program]);
+        let mut command = Command::new(words.next().unwrap_or(program));
+        command.args(words).args(self.flags()).args(&options.args);
         command.envs(options.variables.iter().cloned());
         self.process
             .spawn(&mut command)

@@ -21,6 +21,11 @@ pub fn cpu_us(pid: u32) -> Result<f64> {
     Ok((ticks(11).context("user time")? + ticks(12).context("system time")?) * TICK_US)
 }
 
+/// Returns whether the main thread has ended, and the parent has not noticed yet.
+pub fn is_zombie(pid: u32) -> bool {
+    std::fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(|status| status.contains("State:\tZ"))
+}
+
 /// Returns resident memory in MiB.
 pub fn rss_mib(pid: u32) -> Result<f64> {
     memory_mib(pid, "VmRSS:")

@@ -23,6 +23,12 @@ impl Random {
         mix(self.state)
     }
 
+    /// Returns bytes that cannot be compressed.
+    pub fn bytes(&mut self, count: usize) -> Vec<u8> {
+        let words = std::iter::repeat_with(|| self.next_u64().to_le_bytes());
+        words.flatten().take(count).collect()
+    }
+
     /// Returns a number below `bound`. A bound of 0 counts as 1.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.next_u64() % bound.max(1)

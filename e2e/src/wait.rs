@@ -47,10 +47,10 @@ pub async fn until_within<C: Condition>(what: &str, timeout: Duration, mut poll:
 
 /// Awaits `future`. Panics after [`TIMEOUT`], naming `what` was waited for.
 pub async fn timeout<T>(what: &str, future: impl Future<Output = T>) -> T {
-    timeout_after(what, TIMEOUT, future).await
+    timeout_within(what, TIMEOUT, future).await
 }
 
-pub async fn timeout_after<T>(what: &str, limit: Duration, future: impl Future<Output = T>) -> T {
+pub async fn timeout_within<T>(what: &str, limit: Duration, future: impl Future<Output = T>) -> T {
     let result = tokio::time::timeout(limit, future).await;
     result.unwrap_or_else(|_| panic!("timed out after {limit:?} waiting for {what}"))
 }

@@ -21,13 +21,6 @@ const PREFIX: &str = "bulk/";
 /// End of the range of all keys with [`PREFIX`].
 const RANGE_END: &str = "bulk0";
 
-/// Returns random bytes, which cannot be compressed.
-fn value(random: &mut Random) -> Vec<u8> {
-    (0..VALUE_BYTES / 8)
-        .flat_map(|_| random.next_u64().to_le_bytes())
-        .collect()
-}
-
 /// Returns a client of the leader.
 pub async fn client(cluster: &Cluster) -> Client {
     Client::new(cluster.address(&cluster.leader().await).await)
@@ -37,7 +30,7 @@ pub async fn client(cluster: &Cluster) -> Client {
 pub async fn exceed_quota(cluster: &Cluster, refusals: usize) {
     let (mut kv, mut random, mut refused) = (client(cluster).await.kv(), Random::new(2), 0);
     for number in 0.. {
-        let put = requests::put(format!("{PREFIX}over/{number:08}"), value(&mut random));
+        let put = requests::put(format!("{PREFIX}over/{number:08}"), random.bytes(VALUE_BYTES));
         refused += usize::from(kv.put(put).await.is_err());
         if refused > refusals {
             return;
@@ -93,7 +86,7 @@ pub async fn fill(cluster: &Cluster, mebibytes: usize) -> i64 {
     let client = client(cluster).await;
     let (mut random, keys) = (Random::new(1), (mebibytes << 20) / VALUE_BYTES);
     let puts = (0..keys).map(|number| {
-        let put = requests::put(format!("{PREFIX}{number:08}"), value(&mut random));
+        let put = requests::put(format!("{PREFIX}{number:08}"), random.bytes(VALUE_BYTES));
         let mut kv = client.kv();
         async move { kv.put(put).await.expect("the write is accepted") }
     });

@@ -1,7 +1,8 @@
 //! Overloads upstream etcd and Taffrail with single clients, on the same machine, one after the other.
 //!
 //! `cargo run --profile dist -p taffrail-e2e --bin hostile [-- --only NAME]` prints a table. It needs the programs of
-//! `e2e/tools/build`, and exits with 1 if another client of Taffrail had to wait too long or lost its lease.
+//! `e2e/tools/build`, and exits with 1 if another client of Taffrail had to wait too long or lost its lease. Disks
+//! that hang need root and loop devices, and are skipped without them.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,15 +10,17 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Parser;
-use taffrail_e2e::hostile::{self, ATTACKS, Outcome};
+use taffrail_e2e::hostile::{self, ATTACKS, Outcome, Reactions};
 use taffrail_e2e::program;
+
+const HUNG_LOG: &str = "the disk of the raft log hangs";
 
 #[derive(Parser)]
 struct Args {
     /// Run only attacks whose name contains this
     #[arg(long, default_value = "")]
     only: String,
-    /// Longest time in milliseconds that an ordinary put may take
+    /// Longest time in milliseconds that an ordinary put may take, besides a pause of the disk
     #[arg(long, default_value_t = 200)]
     put_max_ms: u64,
     /// Skip upstream etcd
@@ -40,18 +43,29 @@ async fn main() -> Result<ExitCode> {
     let taffrail = args.taffrail.unwrap_or_else(|| program::taffrail().to_path_buf());
     println!(
         "| attack | longest put: etcd | taffrail | open files left: etcd | taffrail | MiB left: etcd | taffrail | \
-         MiB at most: etcd | taffrail |"
+         MiB at most: etcd | taffrail | MiB on disk: etcd | taffrail |"
     );
-    println!("|---|---|---|---|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|---|---|---|---|");
     let mut has_suffered = false;
     for attack in ATTACKS.iter().filter(|attack| attack.name.contains(&args.only)) {
         let upstream = match &upstream {
-            Some(program) => Some(hostile::run(attack, program).await),
+            Some(program) => hostile::run(attack, program).await,
             None => None,
         };
-        let taffrail = hostile::run(attack, &taffrail).await;
-        has_suffered |= taffrail.lost_lease || taffrail.longest_put > Duration::from_millis(args.put_max_ms);
+        let Some(taffrail) = hostile::run(attack, &taffrail).await else {
+            print_skipped(attack.name);
+            continue;
+        };
+        let put_max = Duration::from_millis(args.put_max_ms) + attack.disk_pause().unwrap_or_default();
+        has_suffered |= taffrail.lost_lease || taffrail.longest_put > put_max;
         print_row(attack.name, upstream, taffrail);
+    }
+    if HUNG_LOG.contains(&args.only) {
+        println!("\n| {HUNG_LOG} | metrics | /livez | exit after SIGTERM |\n|---|---|---|---|");
+        if let Some(program) = &upstream {
+            print_reactions("etcd", hostile::hang_the_log(program).await);
+        }
+        has_suffered |= print_reactions("taffrail", hostile::hang_the_log(&taffrail).await);
     }
     Ok(if has_suffered {
         ExitCode::FAILURE
@@ -72,5 +86,22 @@ fn print_row(name: &str, upstream: Option<Outcome>, taffrail: Outcome) {
     let files = figure(|outcome| outcome.files_left.to_string());
     let memory = figure(|outcome| outcome.memory_left_mib.to_string());
     let peak = figure(|outcome| outcome.memory_peak_mib.to_string());
-    println!("| {name} | {put} | {files} | {memory} | {peak} |");
+    let disk = figure(|outcome| outcome.disk_peak_mib.to_string());
+    println!("| {name} | {put} | {files} | {memory} | {peak} | {disk} |");
+}
+
+/// Returns whether a reaction is missing.
+fn print_reactions(name: &str, reactions: Option<Reactions>) -> bool {
+    let Some(reactions) = reactions else {
+        print_skipped(name);
+        return false;
+    };
+    let times = [reactions.metrics, reactions.liveness_probe, reactions.exit];
+    let cells = times.map(|time| time.map_or_else(|| "none".to_owned(), |time| format!("{} ms", time.as_millis())));
+    println!("| {name} | {} |", cells.join(" | "));
+    times.contains(&None)
+}
+
+fn print_skipped(name: &str) {
+    println!("| {name} | skipped: a disk that hangs needs root and loop devices |");
 }

@@ -11,7 +11,9 @@ use taffrail_proto::etcdserverpb::{Compare, LeaseKeepAliveRequest, RangeRequest,
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
+use super::heavy_writes;
 use crate::client::WatchStream;
+use crate::disk::OwnDisk;
 use crate::requests::With;
 use crate::users::ROOT;
 use crate::{Client, Member, requests};
@@ -42,6 +44,8 @@ enum Kind {
     LargeDeletion,
     RangesInTxns,
     WideCompares,
+    DiskPauses,
+    OpenViews,
 }
 
 const fn attack(kind: Kind, name: &'static str) -> Attack {
@@ -52,7 +56,7 @@ const fn attack(kind: Kind, name: &'static str) -> Attack {
     Attack { name, flags, tls, kind }
 }
 
-pub const ATTACKS: [Attack; 17] = [
+pub const ATTACKS: [Attack; 19] = [
     attack(Kind::OverlappingTxn, "transaction of 2 MB whose operations may overlap"),
     attack(Kind::LeavingWatchers, "100,000 equal watchers leave at once"),
     attack(Kind::ResumingWatchers, "1,000 watchers resume 100,000 events ago"),
@@ -89,6 +93,8 @@ pub const ATTACKS: [Attack; 17] = [
         "8 transactions at a time write a key and search 100,000",
     ),
     attack(Kind::WideCompares, "8 transactions at a time compare 100,000 keys"),
+    attack(Kind::DiskPauses, "15 MB of puts a second while the store's disk pauses"),
+    attack(Kind::OpenViews, "500 MB of puts beside an open page and a slow backup"),
 ];
 
 const WATCHERS: usize = 100_000;
@@ -113,6 +119,11 @@ const REPEATED: Duration = Duration::from_secs(5);
 impl Attack {
     pub(super) fn needs_login(&self) -> bool {
         matches!(self.kind, Kind::WrongPasswords)
+    }
+
+    /// Returns how long the disk of the store hangs at a time, if it does.
+    pub fn disk_pause(&self) -> Option<Duration> {
+        matches!(self.kind, Kind::DiskPauses).then_some(heavy_writes::DISK_PAUSE)
     }
 
     /// Writes the data that the attack needs, before the measurement begins.
@@ -142,11 +153,13 @@ impl Attack {
             | Kind::LeavingWatchers
             | Kind::SilentConnections
             | Kind::Json { .. }
-            | Kind::EmptyOperations => {}
+            | Kind::EmptyOperations
+            | Kind::DiskPauses
+            | Kind::OpenViews => {}
         }
     }
 
-    pub(super) async fn run(&self, member: &Member) {
+    pub(super) async fn run(&self, member: &Member, disk: Option<&OwnDisk>) {
         match self.kind {
             Kind::OverlappingTxn => overlapping_txn(member).await,
             Kind::LeavingWatchers => drop(watch(member, WATCHERS, 0).await),
@@ -167,6 +180,8 @@ impl Attack {
             Kind::EmptyOperations => drop(send_empty_operations(member, 16, 1_000_000).await),
             Kind::ResumingStreams => resume_streams(member).await,
             Kind::LargeDeletion => drop(member.kv().delete_range(requests::delete_range("fill/", "fill0")).await),
+            Kind::DiskPauses => heavy_writes::with_disk_pauses(member, disk.expect("the member has a disk")).await,
+            Kind::OpenViews => heavy_writes::with_open_views(member).await,
         }
         // The member may still be busy with the remains of the attack.
         sleep(Duration::from_secs(1)).await;

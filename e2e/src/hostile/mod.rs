@@ -4,14 +4,18 @@
 //! open files are released after the attack.
 
 mod attacks;
+mod heavy_writes;
+mod hung_log;
 mod ordinary;
 
 pub use attacks::{ATTACKS, Attack, send_empty_operations};
+pub use hung_log::{Reactions, hang_the_log};
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::certificates::{self, Authority};
+use crate::disk::OwnDisk;
 use crate::{Member, process};
 use ordinary::OrdinaryClient;
 
@@ -28,21 +32,39 @@ pub struct Outcome {
     pub memory_left_mib: i64,
     /// Since the start of the member.
     pub memory_peak_mib: i64,
+    /// Of the data directory, during the attack.
+    pub disk_peak_mib: i64,
 }
 
-/// Runs an attack on a new member of `program`.
-pub async fn run(attack: &Attack, program: &Path) -> Outcome {
+/// Runs an attack on a new member of `program`. Returns None if the attack needs a disk, and none can be mounted.
+pub async fn run(attack: &Attack, program: &Path) -> Option<Outcome> {
     let (authority, files) = Authority::with_member_files();
     let tls = attack.tls.then(|| certificates::client(&[&authority], None));
     let mut builder = Member::builder().program(program).flags(attack.flags.iter().copied());
     if let Some(config) = &tls {
         builder = builder.secure(config.clone()).flags(files.own_flags());
     }
+    let disk = match attack.disk_pause() {
+        Some(_) => Some(OwnDisk::that_can_hang()?),
+        None => None,
+    };
+    // If the raft log paused with the store, nothing could pile up.
+    let logs = tempfile::tempdir().expect("the temp folder is writable");
+    if let Some(disk) = &disk {
+        let log = format!("--wal-dir={}", logs.path().join("log").display());
+        builder = disk.mounted_by(builder).data_dir(&disk.path("data")).arg(log);
+    }
     let member = builder.start().await;
+    // The connection that this opens must not count as left by the attack.
+    member.status().await;
     attack.prepare(&member).await;
     let before = Usage::of(&member);
     let ordinary = OrdinaryClient::start(&member, attack.needs_login(), tls).await;
-    attack.run(&member).await;
+    let mut disk_peak_mib = 0;
+    tokio::select! {
+        () = attack.run(&member, disk.as_ref()) => {}
+        () = follow_disk_usage(&member, &mut disk_peak_mib) => {}
+    }
     let experience = ordinary.stop();
     let deadline = Instant::now() + RECOVERY_MAX;
     let mut after = Usage::of(&member);
@@ -50,12 +72,25 @@ pub async fn run(attack: &Attack, program: &Path) -> Outcome {
         tokio::time::sleep(Duration::from_millis(100)).await;
         after = Usage::of(&member);
     }
-    Outcome {
+    Some(Outcome {
         longest_put: experience.longest_put,
         lost_lease: experience.lost_lease,
         files_left: after.files - before.files,
         memory_left_mib: after.memory_mib - before.memory_mib,
         memory_peak_mib: after.memory_peak_mib,
+        disk_peak_mib,
+    })
+}
+
+/// Never returns.
+async fn follow_disk_usage(member: &Member, peak_mib: &mut i64) {
+    loop {
+        let dir = member.path_from_outside(member.data_dir());
+        // This may wait for a disk that hangs, and fails if a file is deleted meanwhile.
+        if let Ok(Ok(mib)) = tokio::task::spawn_blocking(move || process::disk_mib(&dir)).await {
+            *peak_mib = (mib as i64).max(*peak_mib);
+        }
+        tokio::time::sleep(Duration::from_millis(250)).await;
     }
 }
 
@@ -73,7 +108,9 @@ impl Usage {
         let targets = open.filter_map(|file| std::fs::read_link(file.ok()?.path()).ok());
         Usage {
             // A store keeps its tables open, and writes add some.
-            files: targets.filter(|target| !target.exists()).count() as i64,
+            files: targets
+                .filter(|target| !member.path_from_outside(target).exists())
+                .count() as i64,
             memory_mib: process::rss_mib(pid).unwrap_or_default() as i64,
             memory_peak_mib: process::peak_rss_mib(pid).unwrap_or_default() as i64,
         }
