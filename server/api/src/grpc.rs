@@ -168,7 +168,7 @@ async fn admit_txn(
     // tonic refuses an incomplete message without decoding it.
     let encoded = frame::head(&message).and_then(|(length, rest)| rest.get(..length));
     let sender = Sender::of(&head.extensions);
-    let slot = match api.0.overload.decoding_txn(&sender, encoded.unwrap_or_default()).await {
+    let slot = match api.0.overload.decoding.txn(&sender, encoded.unwrap_or_default()).await {
         Ok(slot) => slot,
         Err(refusal) => return Ok(Status::from(refusal).into_http()),
     };

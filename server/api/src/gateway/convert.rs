@@ -27,7 +27,7 @@ impl Converter {
         let count =
             |document: &Bytes| Ok([b'{', b','].map(|mark| document.iter().filter(|byte| **byte == mark).count()));
         let [objects, commas] = self.convert(document.clone(), count).await?;
-        let slot = self.api.0.overload.parsing_json(&self.sender, objects, commas).await?;
+        let slot = self.api.0.overload.decoding.json(&self.sender, objects, commas).await?;
         let descriptor = descriptor.clone();
         let parse = move |document: &Bytes| {
             let _slot = slot;

@@ -4,6 +4,7 @@
 //! round-robin order, so that a client with one request does not wait behind one with ten thousand. Leases,
 //! authentication, alarms, health checks and peer traffic need no slot.
 
+mod decoding;
 mod fair_share;
 mod turns;
 mod txn_size;
@@ -21,7 +22,8 @@ use taffrail_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use tonic::{Request, Status};
 
 use crate::ClientCertificate;
-use crate::status::{TOO_MANY_OPS, TOO_MANY_REQUESTS, WireError};
+use crate::status::{TOO_MANY_REQUESTS, WireError};
+use decoding::Decoding;
 use fair_share::FairShare;
 
 pub(crate) use fair_share::RequestSlot;
@@ -33,22 +35,6 @@ const REQUEST_BYTES_MIN: usize = 16 << 10;
 
 /// Ranges that read at most this many rows are as fast as single keys.
 const SHORT_ROWS_MAX: usize = 64;
-
-/// Two bytes of a transaction can take more than a hundred in memory. So requests with many parts take turns before they
-/// are decoded, and have at most this many together. One that has more runs alone.
-const DECODED_PARTS_MAX: usize = 128 << 10;
-
-/// Requests with at most this many parts do not wait before they are decoded.
-const FEW_PARTS_MAX: usize = 1024;
-
-/// A parsed object of JSON takes about a kilobyte, as much as this many parts of a decoded transaction.
-const PARTS_PER_OBJECT: usize = 8;
-
-/// A request in JSON may have this many objects, however much memory there is.
-const OBJECTS_MAX: usize = 128 << 10;
-
-/// A compare, and two objects for an operation in each branch.
-const OBJECTS_PER_TXN_OP: usize = 5;
 
 /// Limits on concurrent requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,22 +56,17 @@ pub(crate) struct Overload {
     /// them.
     local_reads: FairShare,
     long_reads: FairShare,
-    decoded_parts: FairShare,
-    txn_parts_max: usize,
-    objects_max: usize,
+    pub decoding: Decoding,
 }
 
 impl Overload {
     /// A transaction without nested ones may always have `txn_ops_max` operations.
     pub fn new(config: &OverloadConfig, txn_ops_max: usize) -> Self {
-        let allowed = txn_ops_max.saturating_mul(OBJECTS_PER_TXN_OP);
         Overload {
             requests: FairShare::new(config.requests_max * REQUEST_BYTES_MIN, config.wait_max),
             local_reads: FairShare::new(config.requests_max, config.wait_max),
             long_reads: FairShare::new(config.long_reads_max, config.wait_max),
-            decoded_parts: FairShare::new(DECODED_PARTS_MAX.min(config.txn_parts_max), config.wait_max),
-            txn_parts_max: config.txn_parts_max.max(allowed),
-            objects_max: OBJECTS_MAX.min(config.txn_parts_max).max(allowed),
+            decoding: Decoding::new(config, txn_ops_max),
         }
     }
 
@@ -108,44 +89,6 @@ impl Overload {
         self.long_reads.acquire(sender, 1).await.ok_or(TOO_MANY_REQUESTS)
     }
 
-    /// Waits until a transaction may be decoded, and refuses one that there is no memory for. Take the slot before any
-    /// other, and hold it as long as the decoded request.
-    pub async fn decoding_txn(&self, sender: &Sender, encoded: &[u8]) -> Result<Option<RequestSlot>, WireError> {
-        // A part takes at least two bytes.
-        let may_be_refused = encoded.len() / 2 > self.txn_parts_max;
-        let enough = if may_be_refused {
-            self.txn_parts_max + 1
-        } else {
-            DECODED_PARTS_MAX
-        };
-        let parts = txn_size::parts(encoded, enough);
-        if parts > self.txn_parts_max {
-            return Err(TOO_MANY_OPS);
-        }
-        self.decoding(sender, parts).await
-    }
-
-    /// Like [`Overload::decoding_txn`], for JSON with this many objects and commas.
-    pub async fn parsing_json(
-        &self,
-        sender: &Sender,
-        objects: usize,
-        commas: usize,
-    ) -> Result<Option<RequestSlot>, WireError> {
-        if objects > self.objects_max {
-            return Err(TOO_MANY_OPS);
-        }
-        self.decoding(sender, PARTS_PER_OBJECT * objects + commas).await
-    }
-
-    async fn decoding(&self, sender: &Sender, parts: usize) -> Result<Option<RequestSlot>, WireError> {
-        if parts <= FEW_PARTS_MAX {
-            return Ok(None);
-        }
-        let slot = self.decoded_parts.acquire(sender, parts).await;
-        slot.map(Some).ok_or(TOO_MANY_REQUESTS)
-    }
-
     pub fn waiting(&self) -> usize {
         self.shares().map(FairShare::waiting).iter().sum()
     }
@@ -155,7 +98,12 @@ impl Overload {
     }
 
     fn shares(&self) -> [&FairShare; 4] {
-        [&self.requests, &self.local_reads, &self.long_reads, &self.decoded_parts]
+        [
+            &self.requests,
+            &self.local_reads,
+            &self.long_reads,
+            &self.decoding.parts,
+        ]
     }
 }
 
