@@ -24,6 +24,8 @@ pub mod random;
 pub mod relay;
 pub mod requests;
 pub mod restore;
+#[cfg(target_os = "linux")]
+pub mod stopped_thread;
 pub mod users;
 pub mod wait;
 

@@ -8,6 +8,8 @@ mod failover;
 mod force_new_cluster;
 mod leader;
 mod learner;
+#[cfg(target_os = "linux")]
+mod leases;
 mod membership;
 mod no_quorum;
 mod removing_members;

@@ -62,6 +62,8 @@ pub(crate) struct NodeInner {
     pub changing: tokio::sync::Mutex<()>,
     pub leadership: watch::Receiver<Leadership>,
     pub readers: mpsc::Sender<ReadWaiter>,
+    /// For rounds that never wait for the store. While it is busy, it holds up all rounds of `readers`.
+    pub confirmations: mpsc::Sender<ReadWaiter>,
     /// Taken at shutdown.
     pub open: Mutex<Option<OpenLog>>,
 }
@@ -213,6 +215,14 @@ impl Node {
             .await
             .map_err(|_| ConsensusError::Stopped)?;
         passed.await.unwrap_or(Err(ConsensusError::Stopped))
+    }
+
+    /// Makes one attempt to confirm with a quorum that this member leads. Does not wait for the store.
+    pub async fn confirm_quorum(&self) -> Result<(), ConsensusError> {
+        let (waiter, index) = oneshot::channel();
+        let sent = self.inner.confirmations.send(ReadWaiter::Remote(waiter)).await;
+        sent.map_err(|_| ConsensusError::Stopped)?;
+        index.await.unwrap_or(Err(ConsensusError::Stopped)).map(drop)
     }
 
     /// Returns once this entry is applied here, or the node has stopped.

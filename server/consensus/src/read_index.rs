@@ -29,7 +29,7 @@ const ROUNDS_MAX: usize = 2;
 pub enum ReadWaiter {
     /// A read on this member, which waits until it may start.
     Local(oneshot::Sender<Result<(), ConsensusError>>),
-    /// Another member, which then waits for its own state.
+    /// Another member, which then waits for its own state, or a caller that needs only the quorum.
     Remote(oneshot::Sender<Result<u64, ConsensusError>>),
 }
 

@@ -165,6 +165,8 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
         registry: registry.clone(),
         shared: shared.clone(),
     };
+    let (confirmations, confirmation_queue) = mpsc::channel(read_index::READERS_MAX);
+    tokio::spawn(rounds.clone().serve(confirmation_queue));
     tokio::spawn(rounds.serve(reader_queue));
     let watch = RaftMonitor {
         raft: raft.clone(),
@@ -191,6 +193,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
         changing: tokio::sync::Mutex::new(()),
         leadership,
         readers,
+        confirmations,
         open: Mutex::new(Some(OpenLog {
             log,
             closed: vec![log_closed, apply_closed],

@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn a_lease_granted_again_in_the_batch_that_revoked_it_has_a_deadline() {
         let mut fixture = Fixture::new();
-        fixture.listener.leases.promote();
+        fixture.listener.leases.promote(1);
         let grant = Raft::from(pb::LeaseGrantRequest { id: 5, ttl: 10 });
         let revoke = Raft::from(pb::LeaseRevokeRequest { id: 5 });
         fixture.apply(std::slice::from_ref(&grant));

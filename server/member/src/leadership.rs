@@ -72,8 +72,20 @@ impl Member {
     /// Confirms that this member was the leader after the call began and has applied everything acknowledged before. A
     /// barrier confirmed by another leader is not enough: this member must have led in one term the whole time.
     pub(crate) async fn confirm_leadership(&self) -> Result<u64, ConsensusError> {
+        self.term_throughout(self.0.node.try_barrier()).await
+    }
+
+    /// Like [`Member::confirm_leadership`], but the store may be behind.
+    pub(crate) async fn confirm_quorum(&self) -> Result<u64, ConsensusError> {
+        self.term_throughout(self.0.node.confirm_quorum()).await
+    }
+
+    async fn term_throughout(
+        &self,
+        confirmation: impl Future<Output = Result<(), ConsensusError>>,
+    ) -> Result<u64, ConsensusError> {
         let before = self.leading_term().ok_or(ConsensusError::NoLeader)?;
-        self.0.node.try_barrier().await?;
+        confirmation.await?;
         match self.leading_term() {
             Some(after) if after == before => Ok(after),
             _ => Err(ConsensusError::LeaderChanged),

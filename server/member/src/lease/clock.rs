@@ -19,12 +19,17 @@ pub(crate) struct LeaseClock {
 
 #[derive(Default)]
 struct Deadlines {
-    leading: bool,
+    /// The term in which this member leads.
+    term: Option<u64>,
     by_id: HashMap<i64, LeaseDeadline>,
     queue: BTreeSet<(Instant, i64)>,
     checkpoints: Checkpoints,
     /// Leases whose remaining time is being replicated.
     replicating: HashSet<i64>,
+    /// Leases that may have a checkpoint in the store.
+    checkpointed: HashSet<i64>,
+    /// Leases that were revoked since the promotion. None once the existing leases are added.
+    revoked_early: Option<HashSet<i64>>,
 }
 
 #[derive(Clone, Copy)]
@@ -60,7 +65,7 @@ impl LeaseClock {
     /// Called when a grant was applied.
     pub fn granted(&self, id: i64, ttl_s: i64) {
         let mut deadlines = self.lock();
-        if deadlines.leading {
+        if deadlines.term.is_some() {
             deadlines.set(id, Instant::now() + seconds(ttl_s), ttl_s);
             self.changed.notify_waiters();
         }
@@ -68,21 +73,25 @@ impl LeaseClock {
 
     /// Starts tracking leases that are granted from now on. Existing leases are added by [`LeaseClock::extend`]; read
     /// them after this call, so that none is missed.
-    pub fn promote(&self) {
-        self.lock().leading = true;
+    pub fn promote(&self, term: u64) {
+        let mut deadlines = self.lock();
+        deadlines.term = Some(term);
+        deadlines.revoked_early = Some(HashSet::new());
     }
 
     /// Adds existing leases with their remaining TTL, plus `grace` for keepalives that the previous leader
-    /// acknowledged. Skips ids that were granted since the promotion, because such a lease may have replaced the one in
-    /// `leases`.
+    /// acknowledged. Skips ids that were granted or revoked since the promotion, because `leases` may be older than
+    /// that.
     pub fn extend(&self, leases: &[Lease], grace: Duration) {
         let mut deadlines = self.lock();
         let now = Instant::now();
+        let revoked = deadlines.revoked_early.take().unwrap_or_default();
         for lease in leases {
-            if deadlines.by_id.contains_key(&lease.id) {
+            if deadlines.by_id.contains_key(&lease.id) || revoked.contains(&lease.id) {
                 continue;
             }
             let ttl_s = if lease.remaining_ttl_s > 0 {
+                deadlines.checkpointed.insert(lease.id);
                 lease.remaining_ttl_s
             } else {
                 lease.ttl_s
@@ -137,6 +146,9 @@ impl LeaseClock {
 
     /// Called when a revocation was applied.
     pub fn forget(&self, id: i64) {
+        if let Some(revoked) = &mut self.lock().revoked_early {
+            revoked.insert(id);
+        }
         self.forget_if(id, |_| true);
     }
 
@@ -153,22 +165,22 @@ impl LeaseClock {
         if let Some(lease) = deadlines.by_id.remove(&id) {
             deadlines.queue.remove(&(lease.at, id));
             deadlines.checkpoints.cancel(id);
+            deadlines.checkpointed.remove(&id);
         }
         drop(deadlines);
         self.changed.notify_waiters();
     }
 
     pub(super) fn renew(&self, id: i64, ttl_s: i64) -> Renewal {
+        self.lock().renew(id, ttl_s)
+    }
+
+    /// Renews a lease and returns its TTL, unless that takes a look at the store. `term` was confirmed by a quorum.
+    pub(super) fn renew_without_store(&self, term: u64, id: i64) -> Option<i64> {
         let mut deadlines = self.lock();
-        match deadlines.by_id.get(&id) {
-            None => Renewal::Unknown,
-            Some(lease) if lease.ending || lease.at <= Instant::now() => Renewal::Ending,
-            Some(_) if deadlines.replicating.contains(&id) => Renewal::Replicating,
-            Some(_) => {
-                deadlines.set(id, Instant::now() + seconds(ttl_s), ttl_s);
-                Renewal::Renewed
-            }
-        }
+        let ttl_s = deadlines.by_id.get(&id)?.ttl_s;
+        let knows_all = deadlines.term == Some(term) && !deadlines.checkpointed.contains(&id);
+        (knows_all && deadlines.renew(id, ttl_s) == Renewal::Renewed).then_some(ttl_s)
     }
 
     /// Returns ids and remaining seconds of up to `leases_max` leases whose checkpoint is due. They cannot be renewed
@@ -189,6 +201,7 @@ impl LeaseClock {
             }
         }
         deadlines.replicating.extend(left.iter().map(|(id, _)| id));
+        deadlines.checkpointed.extend(left.iter().map(|(id, _)| id));
         left
     }
 
@@ -225,6 +238,18 @@ impl LeaseClock {
 }
 
 impl Deadlines {
+    fn renew(&mut self, id: i64, ttl_s: i64) -> Renewal {
+        match self.by_id.get(&id) {
+            None => Renewal::Unknown,
+            Some(lease) if lease.ending || lease.at <= Instant::now() => Renewal::Ending,
+            Some(_) if self.replicating.contains(&id) => Renewal::Replicating,
+            Some(_) => {
+                self.set(id, Instant::now() + seconds(ttl_s), ttl_s);
+                Renewal::Renewed
+            }
+        }
+    }
+
     fn set(&mut self, id: i64, at: Instant, ttl_s: i64) {
         let lease = LeaseDeadline {
             at,
@@ -252,6 +277,8 @@ fn seconds(ttl_s: i64) -> Duration {
 mod tests {
     use super::*;
 
+    const TERM: u64 = 4;
+
     fn lease(id: i64, ttl_s: i64) -> Lease {
         Lease {
             id,
@@ -262,7 +289,7 @@ mod tests {
 
     fn leading(leases: &[Lease], grace: Duration) -> LeaseClock {
         let clock = LeaseClock::default();
-        clock.promote();
+        clock.promote(TERM);
         clock.extend(leases, grace);
         clock
     }
@@ -271,7 +298,7 @@ mod tests {
     async fn a_lease_is_not_renewed_while_its_remaining_time_is_replicated() {
         let clock = LeaseClock::default();
         clock.checkpoint_every(Some(Duration::from_secs(5)));
-        clock.promote();
+        clock.promote(TERM);
         clock.extend(&[lease(1, 60)], Duration::ZERO);
         tokio::time::advance(Duration::from_secs(5)).await;
         assert_eq!(clock.due_checkpoints(9), [(1, 55)]);
@@ -293,7 +320,7 @@ mod tests {
     async fn the_clock_sleeps_until_something_is_due() {
         let clock = LeaseClock::default();
         clock.checkpoint_every(Some(Duration::from_secs(10)));
-        clock.promote();
+        clock.promote(TERM);
         let idle = tokio::time::timeout(Duration::from_secs(1_000), clock.wait_for_next()).await;
         assert!(idle.is_err(), "there is no lease");
         clock.extend(&[lease(1, 15)], Duration::ZERO);
@@ -313,6 +340,47 @@ mod tests {
         assert_eq!(clock.renew(1, 10), Renewal::Renewed);
         tokio::time::advance(Duration::from_secs(9)).await;
         assert!(clock.due(10).is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_living_lease_of_this_term_is_renewed_without_the_store() {
+        let clock = leading(&[lease(1, 10), lease(2, 10)], Duration::ZERO);
+        tokio::time::advance(Duration::from_secs(9)).await;
+        assert_eq!(clock.renew_without_store(TERM, 1), Some(10));
+        assert_eq!(clock.renew_without_store(TERM + 2, 2), None);
+        assert_eq!(clock.renew_without_store(TERM, 3), None);
+        tokio::time::advance(Duration::from_secs(9)).await;
+        assert_eq!(clock.renew_without_store(TERM, 2), None);
+        assert_eq!(clock.due(10), [2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_that_may_have_a_checkpoint_is_not_renewed_without_the_store() {
+        let clock = LeaseClock::default();
+        clock.checkpoint_every(Some(Duration::from_secs(5)));
+        clock.promote(TERM);
+        let inherited = Lease {
+            remaining_ttl_s: 3,
+            ..lease(1, 60)
+        };
+        clock.extend(&[inherited, lease(2, 60)], Duration::ZERO);
+        assert_eq!(clock.renew_without_store(TERM, 1), None);
+        tokio::time::advance(Duration::from_secs(5)).await;
+        assert_eq!(clock.due_checkpoints(9), [(2, 55)]);
+        clock.replicated();
+        assert_eq!(clock.renew_without_store(TERM, 2), None);
+        clock.forget(2);
+        clock.granted(2, 7);
+        assert_eq!(clock.renew_without_store(TERM, 2), Some(7));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_that_is_revoked_while_a_new_leader_reads_the_leases_stays_revoked() {
+        let clock = LeaseClock::default();
+        clock.promote(TERM);
+        clock.forget(1);
+        clock.extend(&[lease(1, 10)], Duration::ZERO);
+        assert_eq!(clock.renew_without_store(TERM, 1), None);
     }
 
     #[tokio::test(start_paused = true)]
@@ -337,7 +405,7 @@ mod tests {
     async fn the_remaining_ttl_of_a_long_lease_is_checkpointed_at_every_interval() {
         let clock = LeaseClock::default();
         clock.checkpoint_every(Some(Duration::from_secs(10)));
-        clock.promote();
+        clock.promote(TERM);
         clock.extend(&[lease(1, 25), lease(2, 10)], Duration::ZERO);
         assert!(clock.due_checkpoints(10).is_empty());
         tokio::time::advance(Duration::from_secs(10)).await;

@@ -1,5 +1,7 @@
 //! Keepalive and time to live. The leader answers from its lease clock; other members forward the request to it.
 
+use std::pin::pin;
+
 use taffrail_consensus::ConsensusError;
 use taffrail_store::{AuthError, Caller};
 use tokio::time::timeout;
@@ -7,6 +9,10 @@ use tokio::time::timeout;
 use super::clock::Renewal;
 use crate::read::off_worker;
 use crate::{LeaseError, LeaseTtl, Member, ReadError};
+
+/// A keepalive waits for the leader's store, to see a revocation that another member has acknowledged. It waits only for
+/// this part of an election timeout, or a large deletion or a disk that pauses would end leases of healthy clients.
+const STORE_WAITS_PER_ELECTION: u32 = 5;
 
 impl Member {
     /// Renews a lease and returns its TTL in seconds, or 0 if the lease does not exist.
@@ -38,7 +44,26 @@ impl Member {
 
     /// Confirms leadership before renewing, so that no other leader can revoke the lease in the meantime.
     pub(crate) async fn keep_alive_here(&self, id: i64) -> Result<i64, LeaseError> {
-        self.confirm_leadership().await.map_err(|_| LeaseError::NotPrimary)?;
+        let mut barrier = pin!(self.confirm_leadership());
+        let passed = timeout(self.config().election_timeout / STORE_WAITS_PER_ELECTION, &mut barrier).await;
+        let is_behind = passed.is_err();
+        let term = match passed {
+            Ok(term) => term,
+            Err(_) => Box::pin(self.confirm_quorum()).await,
+        };
+        let term = term.map_err(|_| LeaseError::NotPrimary)?;
+        if let Some(ttl_s) = self.0.listener.leases.renew_without_store(term, id) {
+            self.metrics().leases_renewed.inc();
+            return Ok(ttl_s);
+        }
+        if is_behind {
+            barrier.await.map_err(|_| LeaseError::NotPrimary)?;
+        }
+        Box::pin(self.renew_stored(id)).await
+    }
+
+    /// Call this after a read barrier.
+    async fn renew_stored(&self, id: i64) -> Result<i64, LeaseError> {
         loop {
             let changed = self.0.listener.leases.changed();
             tokio::pin!(changed);

@@ -115,7 +115,7 @@ async fn run_as_leader(member: &Member, term: u64) {
         }
         tokio::time::sleep(RETRY).await;
     }
-    clock.promote();
+    clock.promote(term);
     while let Err(error) = track_existing(member).await {
         tracing::error!(%error, "cannot read the leases, none expires until that succeeds");
         if member.leading_term() != Some(term) {
