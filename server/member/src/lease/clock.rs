@@ -165,7 +165,10 @@ impl LeaseClock {
         if let Some(lease) = deadlines.by_id.remove(&id) {
             deadlines.queue.remove(&(lease.at, id));
             deadlines.checkpoints.cancel(id);
-            deadlines.checkpointed.remove(&id);
+            // A checkpoint on its way also applies to a lease that is granted with the same id before it.
+            if !deadlines.replicating.contains(&id) {
+                deadlines.checkpointed.remove(&id);
+            }
         }
         drop(deadlines);
         self.changed.notify_waiters();
@@ -367,6 +370,8 @@ mod tests {
         assert_eq!(clock.renew_without_store(TERM, 1), None);
         tokio::time::advance(Duration::from_secs(5)).await;
         assert_eq!(clock.due_checkpoints(9), [(2, 55)]);
+        clock.forget(2);
+        clock.granted(2, 60);
         clock.replicated();
         assert_eq!(clock.renew_without_store(TERM, 2), None);
         clock.forget(2);
