@@ -62,7 +62,7 @@ pub(crate) struct NodeInner {
     pub changing: tokio::sync::Mutex<()>,
     pub leadership: watch::Receiver<Leadership>,
     pub readers: mpsc::Sender<ReadWaiter>,
-    /// For rounds that never wait for the store. While it is busy, it holds up all rounds of `readers`.
+    /// Has ReadIndex rounds of its own, because those of `readers` may all be waiting for a busy store.
     pub confirmations: mpsc::Sender<ReadWaiter>,
     /// Taken at shutdown.
     pub open: Mutex<Option<OpenLog>>,
