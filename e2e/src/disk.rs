@@ -11,9 +11,9 @@ use tempfile::TempDir;
 use crate::{Member, MemberBuilder};
 
 /// The disk is a file in a second file system. While that one is frozen, writes still reach the page cache but no fsync
-/// returns, as with a real disk that hangs.
+/// returns, as with a real disk that hangs. With a journal, the file system would soon block those writes too.
 const MOUNT_ON_A_FILE: &str = r#"
-    format() { truncate --size="$1" "$2" && mkfs.ext4 -q "$2" && mount -o loop "$2" "$3"; }
+    format() { truncate --size="$1" "$2" && mkfs.ext4 -q -O ^has_journal "$2" && mount -o loop "$2" "$3"; }
     mkdir "$0/below" && format 10G "$0/image" "$0/below" && format 8G "$0/below/image" "$0/disk""#;
 
 /// Thaws the file system when its input ends, so also if the test is killed.

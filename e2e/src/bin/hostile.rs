@@ -1,8 +1,8 @@
 //! Overloads upstream etcd and Taffrail with single clients, on the same machine, one after the other.
 //!
 //! `cargo run --profile dist -p taffrail-e2e --bin hostile [-- --only NAME]` prints a table. It needs the programs of
-//! `e2e/tools/build`, and exits with 1 if another client of Taffrail had to wait too long or lost its lease. Disks
-//! that hang need root and loop devices, and are skipped without them.
+//! `e2e/tools/build`, and exits with 1 if another client of Taffrail had to wait too long or lost its lease, or if
+//! heavy writes took too much memory. Disks that hang need root and loop devices, and are skipped without them.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -58,6 +58,9 @@ async fn main() -> Result<ExitCode> {
         };
         let put_max = Duration::from_millis(args.put_max_ms) + attack.disk_pause().unwrap_or_default();
         has_suffered |= taffrail.lost_lease || taffrail.longest_put > put_max;
+        has_suffered |= attack
+            .memory_max_mib()
+            .is_some_and(|max| taffrail.memory_peak_mib > max);
         print_row(attack.name, upstream, taffrail);
     }
     if HUNG_LOG.contains(&args.only) {

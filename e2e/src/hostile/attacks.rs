@@ -126,6 +126,11 @@ impl Attack {
         matches!(self.kind, Kind::DiskPauses).then_some(heavy_writes::DISK_PAUSE)
     }
 
+    /// Returns the memory that the member must stay below, if the attack aims at it.
+    pub fn memory_max_mib(&self) -> Option<i64> {
+        matches!(self.kind, Kind::DiskPauses | Kind::OpenViews).then_some(heavy_writes::MEMORY_MAX_MIB)
+    }
+
     /// Writes the data that the attack needs, before the measurement begins.
     pub(super) async fn prepare(&self, member: &Member) {
         match self.kind {

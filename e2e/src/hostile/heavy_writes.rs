@@ -11,14 +11,17 @@ use crate::random::Random;
 use crate::{Client, Member, requests};
 
 pub(super) const DISK_PAUSE: Duration = Duration::from_secs(3);
-const BETWEEN_PAUSES: Duration = Duration::from_secs(5);
+pub(super) const MEMORY_MAX_MIB: i64 = 512;
+/// Short, so that pauses meet the engine while it writes the tables that the pause before has held up.
+const BETWEEN_PAUSES: Duration = Duration::from_secs(1);
+const PAUSES: usize = 7;
 const BYTES_PER_S: f64 = 15e6;
 const KEYS: usize = 300;
 const PUTS_AT_ONCE: usize = 8;
 
 pub(super) async fn with_disk_pauses(member: &Member, disk: &OwnDisk) {
     let pauses = async {
-        for _ in 0..3 {
+        for _ in 0..PAUSES {
             sleep(BETWEEN_PAUSES).await;
             let _hanging = disk.hang(member);
             sleep(DISK_PAUSE).await;
