@@ -164,7 +164,7 @@ impl Log {
         self.durable.clone()
     }
 
-    /// Returns how long the current write has taken so far, zero if there is none.
+    /// Returns how long the current write or removal of a segment has taken so far, zero if there is none.
     pub fn stalled_for(&self) -> Duration {
         self.memory()
             .writing_since

@@ -32,7 +32,7 @@ pub struct LogMemory {
     recent_bytes: usize,
     recent_bytes_max: usize,
     files: BTreeMap<u64, File>,
-    /// When the current write began.
+    /// When the current write or removal began.
     pub writing_since: Option<Instant>,
     /// openraft's own tests begin logs in the middle.
     #[cfg(test)]

@@ -59,8 +59,8 @@ impl Work for LogWriter {
                 .into_iter()
                 .for_each(|command| (command.done)(Err(copy_error(&error)))),
         }
-        self.memory().writing_since = None;
         self.remove_old_segments(waiting);
+        self.memory().writing_since = None;
     }
 
     fn end(&mut self) {
@@ -73,6 +73,8 @@ impl LogWriter {
     /// while commands wait, only one is removed per batch.
     fn remove_old_segments(&mut self, waiting: &WaitingJobs<'_, LogCommand>) {
         while self.has_old_segments && self.poisoned.is_none() {
+            // One removal that hangs is a stall, but many quick ones are not.
+            self.memory().writing_since = Some(Instant::now());
             match self.segments.remove_oldest(self.marks.purged.index) {
                 Ok(Some(sequence)) => self.memory().forget_file(sequence),
                 Ok(None) => self.has_old_segments = false,

@@ -1,10 +1,10 @@
-//! Disks that return errors.
+//! Disks that return errors, or do not return.
 
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
-use super::{Model, Op, append, entry, open, options, run};
+use super::{Model, Op, append, entry, open, options, position, run};
 use crate::log::Log;
 use crate::log::memory_disk::{FaultDecision, MemoryDisk, Step};
 use crate::shared::FatalCause;
@@ -97,4 +97,29 @@ async fn later_damage_is_an_error_for_the_reader() {
     let first = states.last().unwrap().entries[0].0.index;
     let error = log.read(first..first + 20, usize::MAX).unwrap_err();
     assert!(error.to_string().contains("cannot be read back"), "{error}");
+}
+
+/// Otherwise a leader whose disk hangs in such a step would keep its leadership.
+#[tokio::test]
+async fn every_wait_of_the_writer_for_the_disk_counts_as_a_stall() {
+    let disk = MemoryDisk::default();
+    let log = open(&disk).unwrap();
+    let steps = Arc::new(Mutex::new(Vec::new()));
+    let (watched, seen) = (log.clone(), steps.clone());
+    disk.inject_faults(move |step| {
+        seen.lock().unwrap().push((step, watched.stalled_for()));
+        FaultDecision::Works
+    });
+    for index in 1..=10 {
+        run(&log, &Op::Append(vec![entry(1, index, 3000)])).await.unwrap();
+    }
+    run(&log, &Op::Purge(position(1, 9))).await.unwrap();
+    log.flush().await.unwrap();
+
+    let steps = steps.lock().unwrap();
+    assert!(steps.iter().any(|(step, _)| *step == Step::Remove));
+    for (step, stalled_for) in steps.iter() {
+        assert!(!stalled_for.is_zero(), "{step:?}");
+    }
+    assert!(log.stalled_for().is_zero());
 }
