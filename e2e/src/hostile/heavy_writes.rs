@@ -12,7 +12,8 @@ use crate::{Client, Member, requests};
 
 pub(super) const DISK_PAUSE: Duration = Duration::from_secs(3);
 pub(super) const MEMORY_MAX_MIB: i64 = 512;
-/// Short, so that pauses meet the engine while it writes the tables that the pause before has held up.
+/// Short, so that pauses meet the engine while it writes the tables that the pause before has held up. An
+/// engine that can wait for itself then does so in a race: nearly always on a busy machine, seldom on an idle one.
 const BETWEEN_PAUSES: Duration = Duration::from_secs(1);
 const PAUSES: usize = 7;
 const BYTES_PER_S: f64 = 15e6;
