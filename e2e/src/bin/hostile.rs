@@ -1,8 +1,9 @@
 //! Overloads upstream etcd and Taffrail with single clients, on the same machine, one after the other.
 //!
 //! `cargo run --profile dist -p taffrail-e2e --bin hostile [-- --only NAME]` prints a table. It needs the programs of
-//! `e2e/tools/build`, and exits with 1 if another client of Taffrail had to wait too long or lost its lease, or if
-//! heavy writes took too much memory. Disks that hang need root and loop devices, and are skipped without them.
+//! `e2e/tools/build`, and exits with 1 if another client of Taffrail was refused, had to wait too long or lost its
+//! lease, or if heavy writes took too much memory. Disks that hang need root and loop devices, and are skipped without
+//! them.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -46,7 +47,7 @@ async fn main() -> Result<ExitCode> {
          MiB at most: etcd | taffrail | MiB on disk: etcd | taffrail |"
     );
     println!("|---|---|---|---|---|---|---|---|---|---|---|");
-    let mut has_suffered = false;
+    let mut failures = Vec::new();
     for attack in ATTACKS.iter().filter(|attack| attack.name.contains(&args.only)) {
         let upstream = match &upstream {
             Some(program) => hostile::run(attack, program).await,
@@ -57,10 +58,8 @@ async fn main() -> Result<ExitCode> {
             continue;
         };
         let put_max = Duration::from_millis(args.put_max_ms) + attack.disk_pause().unwrap_or_default();
-        has_suffered |= taffrail.lost_lease || taffrail.longest_put > put_max;
-        has_suffered |= attack
-            .memory_max_mib()
-            .is_some_and(|max| taffrail.memory_peak_mib > max);
+        let harms = taffrail.harms(put_max, attack.memory_max_mib());
+        failures.extend(harms.iter().map(|harm| format!("{}: {harm}", attack.name)));
         print_row(attack.name, upstream, taffrail);
     }
     if HUNG_LOG.contains(&args.only) {
@@ -68,13 +67,15 @@ async fn main() -> Result<ExitCode> {
         if let Some(program) = &upstream {
             print_reactions("etcd", hostile::hang_the_log(program).await);
         }
-        has_suffered |= print_reactions("taffrail", hostile::hang_the_log(&taffrail).await);
+        if print_reactions("taffrail", hostile::hang_the_log(&taffrail).await) {
+            failures.push(format!("{HUNG_LOG}: a reaction is missing"));
+        }
     }
-    Ok(if has_suffered {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    })
+    if failures.is_empty() {
+        return Ok(ExitCode::SUCCESS);
+    }
+    eprintln!("\nTaffrail did not stand these attacks:\n- {}", failures.join("\n- "));
+    Ok(ExitCode::FAILURE)
 }
 
 fn print_row(name: &str, upstream: Option<Outcome>, taffrail: Outcome) {
@@ -84,7 +85,8 @@ fn print_row(name: &str, upstream: Option<Outcome>, taffrail: Outcome) {
     };
     let put = figure(|outcome| {
         let lease = if outcome.lost_lease { ", lease lost" } else { "" };
-        format!("{} ms{lease}", outcome.longest_put.as_millis())
+        let refused = if outcome.failed_puts > 0 { ", puts failed" } else { "" };
+        format!("{} ms{refused}{lease}", outcome.longest_put.as_millis())
     });
     let files = figure(|outcome| outcome.files_left.to_string());
     let memory = figure(|outcome| outcome.memory_left_mib.to_string());

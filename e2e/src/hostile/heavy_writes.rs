@@ -8,12 +8,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::disk::OwnDisk;
 use crate::random::Random;
-use crate::{Client, Member, requests};
+use crate::{Client, Member, requests, wait};
 
 pub(super) const DISK_PAUSE: Duration = Duration::from_secs(3);
 pub(super) const MEMORY_MAX_MIB: i64 = 512;
-/// Short, so that pauses meet the engine while it writes the tables that the pause before has held up. An
-/// engine that can wait for itself then does so in a race: nearly always on a busy machine, seldom on an idle one.
+/// Short, so that the engine is still writing tables when the next pause begins. A worker that sends work to its own
+/// full queue gets stuck then: nearly always on a busy machine, seldom on an idle one.
 const BETWEEN_PAUSES: Duration = Duration::from_secs(1);
 const PAUSES: usize = 7;
 const BYTES_PER_S: f64 = 15e6;
@@ -51,15 +51,14 @@ pub(super) async fn with_open_views(member: &Member) {
     }
 }
 
-/// Puts values that cannot be compressed. After a delay, it catches up.
+/// Puts values that cannot be compressed. It repeats a put that timed out, and catches up after a delay.
 async fn overwrite(member: &Member, puts: usize, value_bytes: usize) {
     let (client, started) = (&Client::new(member.address()), Instant::now());
     let put = |number: usize| async move {
         sleep_until(started + Duration::from_secs_f64((number * value_bytes) as f64 / BYTES_PER_S)).await;
         let value = Random::new(number as u64).bytes(value_bytes);
-        client
-            .put(requests::put(format!("large/{}", number % KEYS), value))
-            .await;
+        let request = requests::put(format!("large/{}", number % KEYS), value);
+        wait::until("a large put", async || client.kv().put(request.clone()).await.ok()).await;
     };
     futures::stream::iter(0..puts)
         .for_each_concurrent(PUTS_AT_ONCE, put)

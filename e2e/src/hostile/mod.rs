@@ -23,9 +23,10 @@ use ordinary::OrdinaryClient;
 const RECOVERY_MAX: Duration = Duration::from_secs(20);
 
 /// The effects of an attack on a member.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Outcome {
     pub longest_put: Duration,
+    pub failed_puts: usize,
     pub lost_lease: bool,
     /// Open sockets and deleted files after the attack, less those before it.
     pub files_left: i64,
@@ -34,6 +35,30 @@ pub struct Outcome {
     pub memory_peak_mib: i64,
     /// Of the data directory, during the attack.
     pub disk_peak_mib: i64,
+}
+
+impl Outcome {
+    /// Says which limits the member did not keep.
+    pub fn harms(&self, put_max: Duration, memory_max_mib: Option<i64>) -> Vec<String> {
+        let mut harms = Vec::new();
+        if self.longest_put > put_max {
+            let (took, max) = (self.longest_put.as_millis(), put_max.as_millis());
+            harms.push(format!("a put took {took} ms, the limit is {max}"));
+        }
+        if self.failed_puts > 0 {
+            harms.push(format!("{} of the puts failed", self.failed_puts));
+        }
+        if self.lost_lease {
+            harms.push("the lease was lost".to_owned());
+        }
+        if let Some(max) = memory_max_mib.filter(|max| self.memory_peak_mib > *max) {
+            harms.push(format!(
+                "the member took {} MiB, the limit is {max}",
+                self.memory_peak_mib
+            ));
+        }
+        harms
+    }
 }
 
 /// Runs an attack on a new member of `program`. Returns None if the attack needs a disk, and none can be mounted.
@@ -74,6 +99,7 @@ pub async fn run(attack: &Attack, program: &Path) -> Option<Outcome> {
     }
     Some(Outcome {
         longest_put: experience.longest_put,
+        failed_puts: experience.failed_puts,
         lost_lease: experience.lost_lease,
         files_left: after.files - before.files,
         memory_left_mib: after.memory_mib - before.memory_mib,
@@ -114,5 +140,30 @@ impl Usage {
             memory_mib: process::rss_mib(pid).unwrap_or_default() as i64,
             memory_peak_mib: process::peak_rss_mib(pid).unwrap_or_default() as i64,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_exceeded_limit_is_named() {
+        let ms = Duration::from_millis;
+        let mut outcome = Outcome {
+            longest_put: ms(200),
+            memory_peak_mib: 512,
+            ..Outcome::default()
+        };
+        assert!(outcome.harms(ms(200), Some(512)).is_empty());
+        assert!(outcome.harms(ms(200), None).is_empty());
+        (outcome.failed_puts, outcome.lost_lease) = (2, true);
+        let expected = [
+            "a put took 200 ms, the limit is 199",
+            "2 of the puts failed",
+            "the lease was lost",
+            "the member took 512 MiB, the limit is 511",
+        ];
+        assert_eq!(outcome.harms(ms(199), Some(511)), expected);
     }
 }

@@ -20,6 +20,7 @@ const RENEWAL_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy)]
 pub struct Experience {
     pub longest_put: Duration,
+    pub failed_puts: usize,
     pub lost_lease: bool,
 }
 
@@ -47,7 +48,7 @@ impl OrdinaryClient {
 
     pub fn stop(self) -> Experience {
         self.stopped.store(true, Relaxed);
-        self.thread.join().expect("every put succeeds")
+        self.thread.join().expect("every keepalive is answered")
     }
 }
 
@@ -70,17 +71,17 @@ async fn work_until(
     let holder = client.clone();
     ready.send(()).expect("the attack waits");
     let puts = async {
-        let mut longest = Duration::ZERO;
+        let (mut longest, mut failed) = (Duration::ZERO, 0);
         while !stopped.load(Relaxed) {
             let started = Instant::now();
             if tls.is_some() {
                 client = connect();
             }
-            client.put(requests::put("bystander", "1")).await;
+            failed += usize::from(client.kv().put(requests::put("bystander", "1")).await.is_err());
             longest = longest.max(started.elapsed());
             tokio::time::sleep(PAUSE).await;
         }
-        longest
+        (longest, failed)
     };
     let renewals = async {
         while !stopped.load(Relaxed) {
@@ -91,9 +92,10 @@ async fn work_until(
         }
         false
     };
-    let (longest_put, lost_lease) = tokio::join!(puts, renewals);
+    let ((longest_put, failed_puts), lost_lease) = tokio::join!(puts, renewals);
     Experience {
         longest_put,
+        failed_puts,
         lost_lease,
     }
 }
