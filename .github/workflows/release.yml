@@ -17,7 +17,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     # Old Linux, so that the programs run on older and newer ones.
     container: ${{ startsWith(matrix.runner, 'ubuntu') && 'rust:1-bookworm' || '' }}
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
