@@ -204,13 +204,7 @@ impl StepExecutor<'_> {
     }
 
     fn member_pod(&self, member: &str, inputs: &resources::PodInputs) -> Result<Pod, Error> {
-        let mut record = self.record(member)?.clone();
-        if self.observed.cluster_id().is_some() && record.spec.initial_cluster.is_none() {
-            // The member existed before, so its identity comes from its data. If the data are lost, it must not
-            // bootstrap a cluster.
-            record.spec.initial_cluster = Some(format!("{member}={}", record.spec.peer_url));
-        }
-        let mut pod = resources::pod(inputs, &record);
+        let mut pod = resources::pod(inputs, self.record(member)?);
         // A former voter gets the label at once, so that clients find it when it is ready even if the operator cannot
         // reach it.
         if self.observed.member(member).is_some_and(ObservedMember::was_voter) {

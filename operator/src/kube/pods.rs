@@ -16,6 +16,15 @@ pub fn container(pod: &Pod) -> Option<&ContainerStatus> {
     statuses.iter().find(|status| status.name == CONTAINER)
 }
 
+/// Returns whether the member is started with this argument.
+pub fn has_flag(pod: &Pod, flag: &str) -> bool {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let members = containers.filter(|container| container.name == CONTAINER);
+    members
+        .flat_map(|member| member.args.iter().flatten())
+        .any(|argument| argument == flag)
+}
+
 /// The member's image, and the etcd version that it was told to behave like.
 pub fn image_and_version(pod: &Pod) -> Option<String> {
     let containers = &pod.spec.as_ref()?.containers;

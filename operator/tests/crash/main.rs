@@ -7,6 +7,7 @@ mod world;
 
 mod access;
 mod backups;
+mod bootstrap;
 mod changes;
 mod expectations;
 mod false_alarms;

@@ -110,7 +110,13 @@ fn replicas(state: &State, owner: &str) -> Option<usize> {
 
 /// The pod of a voter must not be deleted if that costs the quorum, or while the pod of another voter terminates.
 fn pod_deleted(state: &mut State, key: &Key) {
-    state.memory.pods_deleted += 1;
+    // Every new cluster replaces the pod that bootstrapped it.
+    let args = state
+        .api
+        .objects
+        .get(key)
+        .map(|pod| pod["spec"]["containers"][0]["args"].to_string());
+    state.memory.pods_deleted += usize::from(!args.is_some_and(|args| args.contains("--initial-cluster-state=new")));
     let Some(pod) = state.api.objects.get(key) else { return };
     let Some(process) = state.processes.get(text(pod, "/metadata/uid")) else {
         return;

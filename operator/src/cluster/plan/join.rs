@@ -68,7 +68,7 @@ fn delete_terminated_pod(observed: &Observed, member: &ObservedMember) -> Option
 }
 
 fn start(observed: &Observed, desired: &DesiredState, member: &ObservedMember) -> Option<Plan> {
-    let may_start = member.pod.is_none() && member.has_its_data() && is_listed_or_first(observed, member);
+    let may_start = member.pod.is_none() && member.has_its_data() && (member.was_listed() || member.record.spec.seed);
     if !may_start || desired.replicas == 0 {
         return None;
     }
@@ -85,16 +85,15 @@ fn start(observed: &Observed, desired: &DesiredState, member: &ObservedMember) -
     Some(Plan::new(phase(observed), step, format!("starting {}", member.name())))
 }
 
-/// Returns whether etcd knows the member, or the member is the first one and has yet to bootstrap the cluster.
-fn is_listed_or_first(observed: &Observed, member: &ObservedMember) -> bool {
-    member.was_listed() || (member.record.spec.seed && observed.cluster_id().is_none())
-}
-
-/// Sends clients to the first member once the cluster ID is stored. Other members get the label before they are
+/// Sends clients to the first member once its pod cannot bootstrap. Other members get the label before they are
 /// promoted, and with every later pod, so that they serve clients even while the operator is down.
 fn label(observed: &Observed, member: &ObservedMember) -> Option<Plan> {
     observed.cluster_id()?;
-    member.facts.as_ref().ok().filter(|facts| !facts.is_learner)?;
+    member
+        .facts
+        .as_ref()
+        .ok()
+        .filter(|facts| !facts.is_learner && !member.can_bootstrap())?;
     label_voter(observed, member)
 }
 
@@ -111,11 +110,13 @@ fn label_voter(observed: &Observed, member: &ObservedMember) -> Option<Plan> {
     ))
 }
 
-fn phase(observed: &Observed) -> Phase {
-    match observed.cluster_id() {
-        None => Phase::Creating,
-        Some(_) if observed.member_list.is_err() => Phase::Unavailable,
-        Some(_) => Phase::Repairing,
+pub fn phase(observed: &Observed) -> Phase {
+    if observed.is_bootstrapping() {
+        Phase::Creating
+    } else if observed.member_list.is_err() {
+        Phase::Unavailable
+    } else {
+        Phase::Repairing
     }
 }
 

@@ -6,6 +6,7 @@
 mod adoption;
 mod backup_first;
 mod begin;
+mod bootstrap_pod;
 mod downgrade;
 mod fleet;
 mod hibernate;
@@ -62,7 +63,7 @@ pub const PAUSED: &str = "spec.paused is true: the operator does not change or r
 type PlanRule = fn(&Observed, &DesiredState) -> Option<Plan>;
 
 /// Sorted by priority.
-const RULES: [PlanRule; 24] = [
+const RULES: [PlanRule; 25] = [
     roll_back::advance,
     recover::advance,
     leftovers::adopt,
@@ -76,6 +77,7 @@ const RULES: [PlanRule; 24] = [
     orphans::disown_stray_pod,
     adoption::prepare,
     join::ensure_running,
+    bootstrap_pod::replace,
     roll::restart_without_quorum,
     quorum::wait_for_quorum,
     repair::corrupt_alarms,

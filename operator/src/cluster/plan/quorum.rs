@@ -135,12 +135,7 @@ fn is_terminating(claim: &PersistentVolumeClaim) -> bool {
 /// Waits for a quorum. The rules after this one need one.
 pub fn wait_for_quorum(observed: &Observed, _: &DesiredState) -> Option<Plan> {
     let error = observed.member_list.as_ref().err()?;
-    if observed
-        .cluster
-        .status
-        .as_ref()
-        .is_none_or(|status| status.cluster_id.is_none())
-    {
+    if observed.cluster_id().is_none() || (observed.is_bootstrapping() && !is_quorum_lost(observed)) {
         return Some(Plan::wait(
             Phase::Creating,
             format!(

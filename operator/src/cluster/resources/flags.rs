@@ -34,7 +34,15 @@ pub fn flags(inputs: &PodInputs, record: &EtcdMember) -> Vec<String> {
 
 fn identity(inputs: &PodInputs, record: &EtcdMember) -> Vec<String> {
     let name = record.name_any();
-    let founds = record.spec.seed && record.spec.initial_cluster.is_none();
+    // Any sign that the cluster has existed rules out a bootstrap. A restored volume already holds its cluster.
+    let cluster_id = inputs
+        .cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.cluster_id.as_ref());
+    let spec = &record.spec;
+    let history = [&spec.initial_cluster, &spec.member_id, &spec.restored_from];
+    let founds = spec.seed && cluster_id.is_none() && history.into_iter().all(Option::is_none);
     let alone = format!("{name}={}", record.spec.peer_url);
     let initial = record.spec.initial_cluster.clone().unwrap_or(alone);
     let mut flags = vec![

@@ -123,7 +123,7 @@ fn available(observed: &Observed, desired: &DesiredState, of: &Of) -> Condition 
         _ if desired.replicas == 0 && observed.cluster.spec.replicas == 0 => {
             of(kind, false, "Hibernated", "spec.replicas is 0")
         }
-        _ if observed.cluster_id().is_none() => of(kind, false, "Bootstrapping", "the cluster is being bootstrapped"),
+        _ if observed.is_bootstrapping() => of(kind, false, "Bootstrapping", "the cluster is being bootstrapped"),
         Ok(_) => of(kind, true, "QuorumAvailable", "the cluster has a quorum"),
         Err(_) if observed.is_cut_off() => of(
             kind,
@@ -241,7 +241,17 @@ fn is_lost(observed: &Observed, before: &[Condition]) -> bool {
     let seconds = away.map_or(0, |one| {
         observed.now.as_second() - one.last_transition_time.0.as_second()
     });
-    is_quorum_lost(observed) || seconds >= PATIENCE_SECONDS
+    // Available is also false during bootstrap and hibernation. That time does not count.
+    let is_overdue = |member: &ObservedMember| {
+        let since = member
+            .record
+            .status
+            .as_ref()
+            .and_then(|status| status.unhealthy_since.as_ref());
+        let since = since.and_then(|since| since.parse::<jiff::Timestamp>().ok());
+        since.is_some_and(|since| observed.now.duration_since(since).as_secs() >= PATIENCE_SECONDS)
+    };
+    is_quorum_lost(observed) || (seconds >= PATIENCE_SECONDS && observed.members.iter().any(is_overdue))
 }
 
 fn lost_reason(observed: &Observed) -> &'static str {

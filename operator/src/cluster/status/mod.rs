@@ -106,7 +106,7 @@ fn proven_spec(observed: &Observed, desired: &DesiredState) -> Option<String> {
 /// operator cannot reach it.
 fn serves(member: &ObservedMember) -> bool {
     match &member.facts {
-        Ok(facts) => member.is_healthy() && !facts.is_learner,
+        Ok(facts) => member.is_healthy() && !facts.is_learner && !member.awaits_first_restart(),
         Err(_) => member.is_ready(),
     }
 }

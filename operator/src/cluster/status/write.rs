@@ -97,7 +97,7 @@ async fn write_member(context: &Context, observed: &Observed, member: &ObservedM
         first_healthy: before
             .first_healthy
             .clone()
-            .or_else(|| healthy.then(|| observed.now.to_string())),
+            .or_else(|| (healthy && !member.awaits_first_restart()).then(|| observed.now.to_string())),
         restarts_when_healthy: match healthy {
             true => member.pod.as_ref().map_or(0, pods::restarts),
             false => before.restarts_when_healthy,
