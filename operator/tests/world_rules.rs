@@ -362,6 +362,57 @@ fn loss_of_acknowledged_writes_is_detected() {
     });
 }
 
+#[test]
+fn term_index_and_revision_go_back_with_the_volume() {
+    run(async {
+        let world = World::new();
+        bootstrap(&world, 1);
+        let snapshot = world.snapshot_volume("data-m0");
+        for _ in 0..3 {
+            world.crash("m0");
+            world.tick();
+        }
+        let before = etcd(&world).facts(&[at(&world, 0)].into()).await.unwrap();
+        world.revert_volume("data-m0", snapshot);
+        world.tick();
+        let after = etcd(&world).facts(&[at(&world, 0)].into()).await.unwrap();
+        assert!(after.raft_term < before.raft_term && after.raft_index < before.raft_index);
+        assert!(after.revision < before.revision);
+    });
+}
+
+#[test]
+fn scheduler_names_why_each_node_is_unfit() {
+    let world = World::new();
+    bootstrap(&world, 3);
+    world.control(|controls| controls.local_volumes = true);
+    world.add_node("node-4", &[("pool", "new")]);
+    let recreate = |field: &str, value: Value| {
+        world.delete("Pod", "m0");
+        world.tick();
+        let mut pod = pod(0, &[0, 1, 2], "existing");
+        pod["spec"][field] = value;
+        world.create(&pod.to_string());
+        world.tick();
+        world.get("Pod", "m0").unwrap()["status"]["conditions"][0]["message"].clone()
+    };
+    assert_eq!(
+        recreate("nodeSelector", json!({"pool": "new"})),
+        "0/4 nodes are available: 1 node(s) didn't match PersistentVolume's node affinity, 3 node(s) didn't match \
+         Pod's node affinity/selector."
+    );
+    world.control(|controls| controls.local_volumes = false);
+    for node in ["node-1", "node-2", "node-3", "node-4"] {
+        world.label_node(node, &[("zone", "a")]);
+    }
+    let term = json!({"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "etcd"}}});
+    let apart = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+    assert_eq!(
+        recreate("affinity", apart),
+        "0/4 nodes are available: 4 node(s) didn't match pod anti-affinity rules."
+    );
+}
+
 /// A faulty operator that records an object only after creating it.
 async fn forgetful(cluster: Arc<EtcdCluster>, context: Arc<Context>) -> Result<Action, kube::Error> {
     let maps: Api<ConfigMap> = Api::default_namespaced(context.client.clone());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::{Key, World};
+use super::{Data, Key, World};
 
 /// Active disturbances. Pods and nodes are identified by name.
 #[derive(Clone, Default)]
@@ -14,6 +14,16 @@ pub struct Controls {
     pub unpullable_images: BTreeSet<String>,
     /// The process exits as soon as it is started.
     pub crashing: BTreeSet<String>,
+    /// Members with one of these images exit at their start.
+    pub crashing_images: BTreeSet<String>,
+    /// Members with one of these flags, written without the leading dashes, exit at their start.
+    pub unknown_flags: BTreeSet<String>,
+    /// The volumes of members cannot leave the node that used them last.
+    pub local_volumes: bool,
+    /// Pods with one of these priority classes are refused, also in a dry run.
+    pub missing_priority_classes: BTreeSet<String>,
+    /// Requests of the operator that fail with status 500, such as `list pods` or `patch etcdclusters/status`.
+    pub failing_requests: BTreeSet<String>,
     /// The process runs but is disconnected from the network.
     pub isolated: BTreeSet<String>,
     /// Only the operator cannot reach members.
@@ -83,6 +93,26 @@ impl World {
         node
     }
 
+    /// Like [`Self::fail_node_of`], and Kubernetes evicts the node's pods. They stay Terminating until it is mended.
+    pub fn lose_node_of(&self, pod: &str) -> String {
+        let node = self.fail_node_of(pod);
+        for pod in self.all("Pod").iter().filter(|pod| pod["spec"]["nodeName"] == node) {
+            self.delete("Pod", super::text(pod, "/metadata/name"));
+        }
+        node
+    }
+
+    /// Adds a node to `node-1`, `node-2` and `node-3`.
+    pub fn add_node(&self, node: &str, labels: &[(&str, &str)]) {
+        self.create(&json!({"kind": "Node", "metadata": {"name": node}}).to_string());
+        self.label_node(node, &[&[("kubernetes.io/hostname", node)], labels].concat());
+    }
+
+    pub fn label_node(&self, node: &str, labels: &[(&str, &str)]) {
+        let labels: BTreeMap<_, _> = labels.iter().copied().collect();
+        self.change("Node", node, json!({"metadata": {"labels": labels}}));
+    }
+
     pub fn mend_node(&self, node: &str) {
         self.state().controls.nodes_down.remove(node);
     }
@@ -95,8 +125,23 @@ impl World {
 
     /// Empties the volume. Its claim remains.
     pub fn empty_volume(&self, claim: &str) {
+        self.revert_volume(claim, None);
+    }
+
+    /// Returns the contents of the volume, for [`Self::revert_volume`].
+    pub fn snapshot_volume(&self, claim: &str) -> Option<Data> {
+        let state = self.state();
+        let disk = state.disks.values().find(|disk| disk.claim.name == claim && !disk.gone);
+        disk.expect("a volume").data.clone()
+    }
+
+    /// Stops the member and puts earlier contents back on its volume. The claim and the pod remain.
+    pub fn revert_volume(&self, claim: &str, mut snapshot: Option<Data>) {
+        if let Some(data) = &mut snapshot {
+            data.entries = data.entries.min(self.state().histories[data.history].log.len());
+        }
         self.stop_on(claim);
-        self.with_disk(claim, |disk| disk.data = None);
+        self.with_disk(claim, |disk| disk.data = snapshot);
     }
 
     /// Deletes the claim as a user would. The volume is deleted as soon as no pod uses it.

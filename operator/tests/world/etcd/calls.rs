@@ -186,7 +186,9 @@ fn with_quorum(state: &State, process: &Process) -> Answer<()> {
 
 fn facts(state: &State, process: &Process) -> MemberFacts {
     let history = &state.histories[process.history];
-    let entries = state.disks[&process.disk].data.as_ref().map_or(0, |data| data.entries);
+    let data = state.disks[&process.disk].data.clone().unwrap_or_default();
+    // Every term begins with an empty entry.
+    let index = data.entries.saturating_sub(history.restored_entries) as u64 + data.term;
     let leader = history
         .leader
         .filter(|leader| in_touch(state, process, *leader))
@@ -205,10 +207,10 @@ fn facts(state: &State, process: &Process) -> MemberFacts {
             .members
             .get(&process.member_id)
             .is_some_and(|member| member.is_learner),
-        raft_term: history.term,
-        raft_index: entries as u64,
-        raft_applied_index: entries as u64,
-        revision: entries as i64 + REVISIONS_BEFORE,
+        raft_term: data.term,
+        raft_index: index,
+        raft_applied_index: index,
+        revision: data.entries as i64 + history.revision_bump + REVISIONS_BEFORE,
         db_size_bytes: history.size(process.member_id).0,
         db_size_in_use_bytes: history.size(process.member_id).1,
         errors: lost.into_iter().chain(alarm).collect(),
@@ -246,6 +248,16 @@ impl Etcd for FakeEtcd {
             Ok(member_list(state, process))
         };
         self.through(session, ("roster", How::Read), act).await
+    }
+
+    async fn listed(&self, session: &EtcdSession) -> Answer<MemberList> {
+        let call = |state: &mut State| {
+            let process = let_in(state, &session.credentials, session.member()?)?;
+            voter(state, &process).map(|()| member_list(state, &process))
+        };
+        self.fault_injector
+            .call(&self.world, "local member list", false, call)
+            .await
     }
 
     async fn add_learner(&self, session: &EtcdSession, peer_url: &str) -> Answer<u64> {

@@ -5,7 +5,7 @@ use taffrail_etcd_client::EtcdError;
 use super::super::State;
 use super::super::invariants;
 use super::network::{in_touch, running};
-use super::raft::{elect, has_quorum, is_caught_up};
+use super::raft::{begin_term, elect, has_quorum, is_caught_up};
 use super::{Member, hash};
 
 fn guarded(state: &State, history: usize) -> Result<(), EtcdError> {
@@ -121,8 +121,6 @@ pub fn move_leader(state: &mut State, history: usize, through: u64, to: u64) -> 
     if !active(state, history).contains(&to) {
         return Err(EtcdError::Refused("leader transfer timed out".into()));
     }
-    let one = &mut state.histories[history];
-    one.leader = Some(to);
-    one.term += 1;
+    begin_term(state, history, to);
     Ok(())
 }

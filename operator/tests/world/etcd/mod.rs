@@ -18,7 +18,7 @@ use taffrail_etcd_client::{Alarm, AlarmKind, Permission};
 pub use access::change;
 pub use calls::FakeEtcd;
 pub use raft::{has_quorum, tick};
-pub use start::start;
+pub use start::{lost_data_error, start};
 
 use super::State;
 use super::kubelet::{items, text};
@@ -31,10 +31,13 @@ pub struct History {
     pub owner: String,
     pub members: BTreeMap<u64, Member>,
     pub removed: BTreeSet<u64>,
-    /// Writes of clients, in order.
+    /// IDs of the writes of clients, in ascending order.
     pub log: Vec<u64>,
     /// Number of acknowledged writes.
     pub acknowledged: usize,
+    /// Writes that came from a backup. They count for the revision, but not for the raft index.
+    pub restored_entries: usize,
+    pub revision_bump: i64,
     pub leader: Option<u64>,
     pub term: u64,
     /// Minor version of the cluster.
@@ -69,6 +72,10 @@ pub struct Member {
     pub is_learner: bool,
     /// Ticks during which the member was connected to the leader.
     pub fed_ticks: u32,
+    /// Entries that the member has acknowledged to the present leader.
+    pub matched: usize,
+    /// That of the data directory with which the member first ran.
+    pub incarnation: Option<u64>,
     /// Version that the member last reported.
     pub minor: Option<u64>,
 }

@@ -1,7 +1,8 @@
 //! Leader election, replication and other periodic work of members.
 
 use super::super::State;
-use super::super::kubelet::Process;
+use super::super::kubelet::{Data, Process};
+use super::lost_data_error;
 use super::network::{in_touch, running};
 
 /// Ticks of connection to the leader after which a new member has caught up.
@@ -12,6 +13,7 @@ pub fn tick(state: &mut State) {
     if state.ready_outside.is_some() {
         return;
     }
+    stop_members_that_lost_data(state);
     for history in 0..state.histories.len() {
         elect(state, history);
         replicate(state, history);
@@ -19,6 +21,43 @@ pub fn tick(state: &mut State) {
         versions(state, history);
     }
     expel(state);
+}
+
+fn stop_members_that_lost_data(state: &mut State) {
+    let processes = state.processes.iter();
+    let errors = processes.filter_map(|(uid, process)| Some((uid.clone(), lost_data_error(state, process)?)));
+    for (uid, error) in errors.collect::<Vec<_>>() {
+        let process = state.processes.remove(&uid).expect("it runs");
+        state.note(format!("etcd: {} exits: {error}", process.pod.name));
+    }
+}
+
+fn data<'a>(state: &'a mut State, process: &Process) -> &'a mut Data {
+    let disk = state.disks.get_mut(&process.disk).expect("a volume");
+    disk.data.as_mut().expect("a running member has data")
+}
+
+/// Starts the term after the highest one on the volumes of the leader and the members that it reaches.
+pub fn begin_term(state: &mut State, history: usize, leader: u64) {
+    let mut members = running(state, history);
+    members.retain(|process| in_touch(state, process, leader));
+    let term = members
+        .iter()
+        .map(|process| data(state, process).term)
+        .max()
+        .unwrap_or(0)
+        + 1;
+    members.iter().for_each(|process| data(state, process).term = term);
+    let history = &mut state.histories[history];
+    (history.leader, history.term) = (Some(leader), term);
+    history.members.values_mut().for_each(|member| member.matched = 0);
+}
+
+/// Stores the log up to `length` on the member's volume.
+fn append(state: &mut State, process: &Process, length: usize) {
+    data(state, process).entries = length;
+    let members = &mut state.histories[process.history].members;
+    members.get_mut(&process.member_id).expect("in the member list").matched = length;
 }
 
 fn entries(state: &State, process: &Process) -> usize {
@@ -69,9 +108,13 @@ pub fn elect(state: &mut State, history: usize) {
             winner.pod.name
         ));
     }
+    begin_term(state, history, winner.member_id);
+    // Entries that the leader lacks will be overwritten.
+    let volumes = state.disks.values_mut().filter_map(|disk| disk.data.as_mut());
+    for data in volumes.filter(|data| data.history == history) {
+        data.entries = data.entries.min(holds);
+    }
     let one = &mut state.histories[history];
-    one.leader = Some(winner.member_id);
-    one.term += 1;
     one.log.truncate(holds);
     one.acknowledged = one.acknowledged.min(holds);
     state.note(format!("etcd: {} leads", winner.pod.name));
@@ -99,27 +142,23 @@ fn replicate(state: &mut State, history: usize) {
         member.fed_ticks += 1;
         let caught_up = member.fed_ticks > CATCH_UP_TICKS || process.member_id == leader || held == length;
         if caught_up && member.fed_ticks > 1 || process.member_id == leader {
-            state
-                .disks
-                .get_mut(&process.disk)
-                .expect("a volume")
-                .data
-                .as_mut()
-                .expect("data")
-                .entries = length;
+            append(state, &process, length);
         }
+        data(state, &process).term = state.histories[history].term;
         publish(state, history, &process);
     }
 }
 
 /// Publishes name and client URLs of a member that is connected to the leader.
 fn publish(state: &mut State, history: usize, process: &Process) {
+    let incarnation = data(state, process).incarnation;
     let member = state.histories[history]
         .members
         .get_mut(&process.member_id)
         .expect("in the member list");
     member.name = process.flags.get("name").unwrap_or_default().into();
     member.client_urls = process.flags.list("advertise-client-urls");
+    member.incarnation = Some(incarnation);
     member.minor = Some(process.minor());
 }
 
@@ -149,20 +188,13 @@ fn write(state: &mut State, history: usize) {
     if up_to_date.iter().filter(is_voter).count() < state.histories[history].quorum() {
         return;
     }
-    let disks: Vec<String> = up_to_date.iter().map(|process| process.disk.clone()).collect();
-    for disk in disks {
-        state
-            .disks
-            .get_mut(&disk)
-            .expect("a volume")
-            .data
-            .as_mut()
-            .expect("data")
-            .entries += 1;
+    for process in up_to_date {
+        append(state, process, length + 1);
     }
-    let ticks = state.ticks;
+    // The ID is unique even if two etcd clusters accept writes in the same tick.
+    let id = state.ticks * 1000 + history as u64;
     let one = &mut state.histories[history];
-    one.log.push(ticks);
+    one.log.push(id);
     one.acknowledged = one.log.len();
 }
 
@@ -196,14 +228,7 @@ fn expel(state: &mut State) {
         .map(|(uid, process)| (uid.clone(), process.clone()))
         .collect();
     for (uid, process) in expelled {
-        state
-            .disks
-            .get_mut(&process.disk)
-            .expect("a volume")
-            .data
-            .as_mut()
-            .expect("data")
-            .removed = true;
+        data(state, &process).removed = true;
         state.processes.remove(&uid);
         state.note(format!("etcd: {} was removed and exits", process.pod.name));
     }

@@ -6,7 +6,8 @@ use super::super::State;
 use super::super::api::Key;
 use super::super::invariants;
 use super::super::kubelet::Data;
-use super::super::kubelet::Flags;
+use super::super::kubelet::{Flags, Process};
+use super::network::in_touch;
 use super::{History, Member, hash};
 
 /// Returns the etcd cluster and the member ID, or the error with which the process exits.
@@ -29,18 +30,46 @@ pub fn start(
         None if flags.get("initial-cluster-state") == Some("existing") => join(state, flags)?,
         None => found(state, flags, owner, pod)?,
     };
+    // A process that starts does not lead, even if it did a moment ago.
+    if state.ready_outside.is_none() {
+        state.histories[history].leader.take_if(|leader| *leader == id);
+    }
     skew(&state.histories[history], version)?;
     let slot = &mut state.disks.get_mut(disk).expect("a volume").data;
     if slot.is_none() {
         *slot = Some(Data {
             history,
             member_id: id,
-            entries: 0,
-            removed: false,
+            incarnation: state.ticks,
+            ..Data::default()
         });
         state.note(format!("etcd: {} {id:x} starts with an empty volume", pod.name));
     }
     Ok((history, id))
+}
+
+/// Returns the error with which a member exits when a peer notices that its volume was emptied or reverted. Only the
+/// leader to which it acknowledged the missing entries notices. Taffrail's peers also recognize a new data directory.
+pub fn lost_data_error(state: &State, process: &Process) -> Option<String> {
+    let history = &state.histories[process.history];
+    let member = history.members.get(&process.member_id)?;
+    let data = state.disks[&process.disk].data.as_ref()?;
+    let reaches = |id: &u64| *id != process.member_id && in_touch(state, process, *id);
+    let leader = history.leader.filter(|id| member.matched > data.entries && reaches(id));
+    if process.is_stock {
+        return leader.map(|_| {
+            format!(
+                "tocommit({}) is out of range [lastIndex({})]. Was the raft log corrupted, truncated, or lost?",
+                member.matched, data.entries
+            )
+        });
+    }
+    let is_new = member.incarnation.is_some_and(|known| known != data.incarnation);
+    let witness = leader.or_else(|| history.members.keys().copied().find(|id| is_new && reaches(id)))?;
+    Some(format!(
+        "member {witness:016x} knows this member with other data: the data directory was lost, replaced or put back to \
+         an older copy. Remove this member from the cluster and add it again empty"
+    ))
 }
 
 fn own_url(flags: &Flags) -> Result<String, String> {
@@ -112,7 +141,7 @@ fn join(state: &State, flags: &Flags) -> Result<(usize, u64), String> {
     };
     let reachable = |one: &&super::super::Process| !state.controls.isolated.contains(&one.pod.name);
     let answering = state.processes.values().filter(is_peer).find(reachable);
-    let peer = answering.ok_or("could not retrieve cluster information from the given URLs")?;
+    let peer = answering.ok_or("cannot fetch cluster info from peer urls")?;
     let history = &state.histories[peer.history];
     let mut listed: Vec<&String> = initial.iter().map(|(_, url)| url).collect();
     let mut member_list: Vec<&String> = history.members.values().flat_map(|member| &member.peer_urls).collect();

@@ -78,7 +78,14 @@ impl Flags {
         let path = self.get(flag)?;
         let (directory, name) = path.rsplit_once('/')?;
         let (_, secret) = self.secrets.iter().find(|(mount, _)| mount == directory)?;
-        let secret = state.api.objects.get(&Key::new("Secret", &self.namespace, secret))?;
+        let key = Key::new("Secret", &self.namespace, secret);
+        let deleted = || {
+            let in_this_tick = state.api.removed.iter().rfind(|(removed, _)| *removed == key);
+            in_this_tick
+                .map(|(_, secret)| secret)
+                .or(state.deleted_secrets.get(&key))
+        };
+        let secret = state.api.objects.get(&key).or_else(deleted)?;
         let bytes: k8s_openapi::ByteString = serde_json::from_value(secret["data"][name].clone()).ok()?;
         String::from_utf8(bytes.0).ok()
     }

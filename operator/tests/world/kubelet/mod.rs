@@ -6,6 +6,7 @@ mod flags;
 mod garbage;
 mod pods;
 mod restore;
+mod scheduler;
 mod status;
 mod volumes;
 mod work;
@@ -13,6 +14,7 @@ mod work;
 use serde_json::{Value, json};
 
 pub use flags::Flags;
+pub use scheduler::has_labels;
 pub use status::report;
 pub use volumes::{Data, Disk};
 
@@ -32,6 +34,8 @@ pub struct Process {
     pub member_id: u64,
     /// For example `3.6.17`.
     pub version: String,
+    /// The image is stock etcd, not Taffrail.
+    pub is_stock: bool,
     /// Tick at which it was started.
     pub since: u64,
     /// PEM, read once at the start.
@@ -71,17 +75,17 @@ pub fn tick(state: &mut State) {
     volumes::tick(state);
     pods::end(state);
     volumes::protect(state);
-    pods::schedule(state);
+    scheduler::schedule(state);
     pods::start(state);
     copy::tick(state);
     adopter::tick(state);
 }
 
-pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
+pub fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
-pub(super) fn items<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
+pub fn items<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
     object
         .pointer(pointer)
         .and_then(Value::as_array)

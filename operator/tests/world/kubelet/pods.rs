@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::flags::{Flags, version_of};
-use super::{NODES, Process, adopter, claims_of, items, text};
+use super::{Process, adopter, claims_of, items, text};
 use crate::world::api::Key;
 use crate::world::{State, etcd};
 
@@ -43,60 +43,13 @@ pub fn end(state: &mut State) {
         .retain(|uid, _| existing.contains(uid) && !nodes.get(uid).is_some_and(|node| down.contains(node)));
 }
 
-fn pods(state: &State) -> impl Iterator<Item = (Key, Arc<Value>)> {
+pub fn pods(state: &State) -> impl Iterator<Item = (Key, Arc<Value>)> {
     state
         .api
         .of_kind("Pod")
         .map(|(key, pod)| (key.clone(), pod.clone()))
         .collect::<Vec<_>>()
         .into_iter()
-}
-
-/// Schedules pods whose claims exist to the node with the fewest pods.
-pub fn schedule(state: &mut State) {
-    for (key, pod) in pods(state).collect::<Vec<_>>() {
-        let free = pod["spec"]["nodeName"].is_null() && pod["metadata"]["deletionTimestamp"].is_null();
-        if !free {
-            continue;
-        }
-        match node_for(state, &key, &pod) {
-            Ok(node) => state.api.edit(&key, |pod| {
-                pod["spec"]["nodeName"] = json!(node);
-                condition(pod, "PodScheduled", true, "", "");
-            }),
-            Err(why) => state.api.edit(&key, |pod| {
-                _ = condition(pod, "PodScheduled", false, "Unschedulable", &why)
-            }),
-        }
-    }
-}
-
-fn node_for(state: &State, key: &Key, pod: &Value) -> Result<String, String> {
-    if state.controls.unschedulable.contains(&key.name) {
-        return Err("0/3 nodes are available: 3 Insufficient cpu.".into());
-    }
-    for claim in claims_of(pod) {
-        let found = state
-            .api
-            .objects
-            .get(&Key::new("PersistentVolumeClaim", &key.namespace, claim));
-        if found.is_none_or(|claim| !claim["metadata"]["deletionTimestamp"].is_null()) {
-            return Err(format!("persistentvolumeclaim {claim:?} not found"));
-        }
-    }
-    let load = |node: &str| {
-        state
-            .api
-            .of_kind("Pod")
-            .filter(|(_, pod)| text(pod, "/spec/nodeName") == node)
-            .count()
-    };
-    let up = NODES
-        .into_iter()
-        .filter(|node| !state.controls.nodes_down.contains(*node));
-    up.min_by_key(|node| load(node))
-        .map(str::to_owned)
-        .ok_or_else(|| "0/3 nodes are available".into())
 }
 
 /// Starts pods on available nodes.
@@ -166,6 +119,10 @@ fn why_not_started(state: &State, key: &Key, pod: &Value) -> Option<Failure> {
             ));
         }
     }
+    // A container that restarts finds its volumes mounted.
+    if text(pod, "/status/phase") == "Running" {
+        return None;
+    }
     for volume in items(pod, "/spec/volumes") {
         let projected = items(volume, "/projected/sources")
             .iter()
@@ -201,6 +158,18 @@ fn run(state: &mut State, key: &Key, pod: &Value, flags: Flags, ip: String) -> R
     if state.controls.crashing.contains(&key.name) {
         return Err(Failure::Exited("it was configured to fail".into()));
     }
+    let image = text(pod, "/spec/containers/0/image");
+    if state.controls.crashing_images.contains(image) {
+        return Err(Failure::Exited("exec /usr/local/bin/etcd: exec format error".into()));
+    }
+    if let Some(flag) = state
+        .controls
+        .unknown_flags
+        .iter()
+        .find(|flag| flags.get(flag).is_some())
+    {
+        return Err(Failure::Exited(format!("flag provided but not defined: -{flag}")));
+    }
     if let Some(flag) = flags.misses_a_file(state) {
         return Err(Failure::Exited(format!("the file of --{flag} cannot be read")));
     }
@@ -215,7 +184,8 @@ fn run(state: &mut State, key: &Key, pod: &Value, flags: Flags, ip: String) -> R
     crate::world::invariants::started(state, key, &disk);
     let client_authorities = flags.file(state, "trusted-ca-file");
     let peer_authorities = flags.file(state, "peer-trusted-ca-file");
-    Ok(Process {
+    let process = Process {
+        is_stock: !image.contains("taffrail"),
         pod: key.clone(),
         flags,
         ip,
@@ -226,7 +196,8 @@ fn run(state: &mut State, key: &Key, pod: &Value, flags: Flags, ip: String) -> R
         since: state.ticks,
         client_authorities,
         peer_authorities,
-    })
+    };
+    etcd::lost_data_error(state, &process).map_or(Ok(process), |error| Err(Failure::Exited(error)))
 }
 
 fn failed(state: &mut State, key: &Key, why: &Failure) {

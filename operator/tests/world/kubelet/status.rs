@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::pods::{condition, container_name, restarts, status};
-use super::{NODES, text};
+use super::{items, text};
 use crate::world::api::Key;
 use crate::world::{State, etcd};
 
@@ -19,15 +19,29 @@ pub fn report(state: &mut State) {
                 .edit(&key, |pod| _ = condition(pod, "Ready", false, "NodeNotReady", ""));
         } else if state.processes.contains_key(&uid) {
             let ready = etcd::is_ready(state, &uid);
-            let now = state.now.to_string();
-            state.api.edit(&key, |pod| running(pod, ready, &now));
+            state.api.edit(&key, |pod| running(pod, ready));
         } else if !text(&pod, "/status/containerStatuses/0/state/running/startedAt").is_empty() {
             state.api.edit(&key, ended);
         }
+        set_transition_times(state, &key);
     }
 }
 
-fn running(pod: &mut Value, ready: bool, now: &str) {
+fn set_transition_times(state: &mut State, key: &Key) {
+    let is_new = |condition: &Value| condition["lastTransitionTime"].is_null();
+    if !items(&state.api.objects[key], "/status/conditions").iter().any(is_new) {
+        return;
+    }
+    let now = json!(state.api.now);
+    state.api.edit(key, |pod| {
+        let conditions = pod["status"]["conditions"].as_array_mut().into_iter().flatten();
+        for condition in conditions.filter(|condition| is_new(condition)) {
+            condition["lastTransitionTime"] = now.clone();
+        }
+    });
+}
+
+fn running(pod: &mut Value, ready: bool) {
     let name = container_name(pod);
     let last = pod
         .pointer("/status/containerStatuses/0/lastState")
@@ -39,10 +53,7 @@ fn running(pod: &mut Value, ready: bool, now: &str) {
     pod["status"]["containerStatuses"] = json!([status(&name, ready, count, since, last)]);
     let reason = if ready { "" } else { "ContainersNotReady" };
     condition(pod, "ContainersReady", ready, reason, "");
-    let condition = condition(pod, "Ready", ready, reason, "");
-    if condition["lastTransitionTime"].is_null() {
-        condition["lastTransitionTime"] = json!(now);
-    }
+    condition(pod, "Ready", ready, reason, "");
 }
 
 /// The process has exited. The next tick starts it again.
@@ -55,8 +66,9 @@ fn ended(pod: &mut Value) {
 }
 
 fn nodes(state: &mut State) {
-    for node in NODES {
-        let up = !state.controls.nodes_down.contains(node);
+    let nodes: Vec<Key> = state.api.of_kind("Node").map(|(key, _)| key.clone()).collect();
+    for key in nodes {
+        let up = !state.controls.nodes_down.contains(&key.name);
         let (value, taints) = if up {
             ("True", json!([]))
         } else {
@@ -65,7 +77,7 @@ fn nodes(state: &mut State) {
                 json!([{"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}]),
             )
         };
-        state.api.edit(&Key::new("Node", "", node), |node| {
+        state.api.edit(&key, |node| {
             node["status"]["conditions"] = json!([{"type": "Ready", "status": value}]);
             node["spec"]["taints"] = taints;
         });

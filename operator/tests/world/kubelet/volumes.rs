@@ -16,15 +16,21 @@ pub struct Disk {
     pub data: Option<Data>,
     pub corrupt: bool,
     pub gone: bool,
+    /// The node that used it last. A local volume cannot leave it.
+    pub node: Option<String>,
 }
 
 /// Data of a member.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Data {
     pub history: usize,
     pub member_id: u64,
     /// Number of log entries on this volume.
     pub entries: usize,
+    /// The last raft term that the member has seen.
+    pub term: u64,
+    /// Differs between two data directories of the same member.
+    pub incarnation: u64,
     /// The member learned that it was removed from the cluster and never runs again.
     pub removed: bool,
 }
@@ -73,7 +79,7 @@ fn bind(state: &mut State, key: &Key, claim: &Value) {
     // The source is a claim, or a snapshot of a claim that may be gone.
     let is_snapshot = source["kind"] == "VolumeSnapshot";
     let data = source["name"].as_str().and_then(|from| {
-        let mut disks = state.disks.values();
+        let mut disks = state.disks.values().rev();
         let source = disks.find(|disk| disk.claim.name == from && (is_snapshot || !disk.gone));
         source.and_then(|disk| disk.data.clone())
     });
@@ -84,6 +90,7 @@ fn bind(state: &mut State, key: &Key, claim: &Value) {
             data,
             corrupt: false,
             gone: false,
+            node: None,
         },
     );
     state.api.edit(key, |claim| {
@@ -126,6 +133,9 @@ pub fn forget(state: &mut State) {
             if let Some(disk) = state.disks.get_mut(text(&object, "/metadata/uid")) {
                 disk.gone = true;
             }
+        }
+        if key.kind == "Secret" {
+            state.deleted_secrets.insert(key.clone(), object.clone());
         }
         invariants::gone(state, &key, &object);
     }
