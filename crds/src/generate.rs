@@ -3,7 +3,9 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 
-use crate::{EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdUser};
+use crate::{
+    EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdRollback, EtcdUser,
+};
 
 /// A kind, and the file with its definition.
 pub struct Kind {
@@ -14,7 +16,7 @@ pub struct Kind {
 }
 
 /// All kinds.
-pub const KINDS: [Kind; 7] = [
+pub const KINDS: [Kind; 8] = [
     Kind {
         name: "EtcdCluster",
         file: "etcdclusters.yaml",
@@ -34,6 +36,11 @@ pub const KINDS: [Kind; 7] = [
         name: "EtcdBackupSchedule",
         file: "etcdbackupschedules.yaml",
         definition: EtcdBackupSchedule::crd,
+    },
+    Kind {
+        name: "EtcdRollback",
+        file: "etcdrollbacks.yaml",
+        definition: EtcdRollback::crd,
     },
     Kind {
         name: "EtcdDefragmentation",

@@ -25,7 +25,7 @@ pub const RECOVER_FROM: &str = "etcd.taffrail.dev/recover-from";
 /// starts all members again unchanged, `without-copy` continues without a copy of the survivor's data if no second
 /// volume can be provisioned.
 pub const RECOVERY: &str = "etcd.taffrail.dev/recovery";
-/// Annotation of a running EtcdCluster: the EtcdBackup to roll back to.
+/// Annotation of a running EtcdCluster: the EtcdBackup to roll back to. The operator replaces it with an EtcdRollback.
 pub const ROLL_BACK_TO: &str = "etcd.taffrail.dev/roll-back-to";
 /// Together with [`ROLL_BACK_TO`]: any text. A request with the same text is carried out only once, even if it is
 /// applied again.
@@ -38,6 +38,8 @@ pub const BACKUP_OF: &str = "etcd.taffrail.dev/backup-of";
 /// `NAME/STATE` the confirmation holds only for that state: the cluster's ID for a roll-back, or the time since which
 /// the quorum is lost for a recovery.
 pub const ACCEPT_DATA_LOSS: &str = "etcd.taffrail.dev/accept-data-loss";
+/// Annotation of an EtcdCluster: the operator's copy of `status.handledRequests`, for tools that restore no status.
+pub const HANDLED_REQUESTS: &str = "etcd.taffrail.dev/handled-requests";
 /// Annotation of an EtcdMember: hash of the configuration for which the operator restarted it last.
 pub const RESTARTED_FOR: &str = "etcd.taffrail.dev/restarted-for";
 /// Annotation of a volume claim that is kept for people and never mounted again. The value is the reason.

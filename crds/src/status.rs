@@ -89,6 +89,9 @@ pub struct EtcdClusterStatus {
     /// applied again with the same confirmation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub handled_requests: Vec<String>,
+    /// The last 100 EtcdRollbacks, oldest first. They do not run again if they are recreated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub seen_rollbacks: Vec<crate::SeenRollback>,
     /// A summary of the cluster's backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<crate::BackupSummary>,
@@ -179,7 +182,10 @@ pub struct RollBackStatus {
     pub phase: RollBackPhase,
     /// Name of the EtcdBackup.
     pub to: String,
-    /// The value of the annotation `etcd.taffrail.dev/roll-back-until`.
+    /// UID of the EtcdRollback. Absent if an earlier release started the rollback.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object_uid: Option<String>,
+    /// The last revision or moment to restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
     /// The value of the annotation `etcd.taffrail.dev/roll-back-request`. A request with the same value is not carried

@@ -57,6 +57,11 @@ spec:
       kind: EtcdBackupSchedule
       displayName: EtcdBackupSchedule
       description: Regular backups, and how long they are kept.
+    - name: etcdrollbacks.etcd.taffrail.dev
+      version: v1alpha1
+      kind: EtcdRollback
+      displayName: EtcdRollback
+      description: A rollback of a cluster to a backup.
     - name: etcddefragmentations.etcd.taffrail.dev
       version: v1alpha1
       kind: EtcdDefragmentation
@@ -197,6 +202,14 @@ spec:
         - apiGroups:
           - etcd.taffrail.dev
           resources:
+          - etcdrollbacks
+          verbs:
+          - list
+          - watch
+          - create
+        - apiGroups:
+          - etcd.taffrail.dev
+          resources:
           - etcddefragmentations
           verbs:
           - get
@@ -221,6 +234,7 @@ spec:
           - etcdbackups/status
           - etcdbackupschedules/status
           - etcddefragmentations/status
+          - etcdrollbacks/status
           - etcdusers/status
           - etcdroles/status
           verbs:

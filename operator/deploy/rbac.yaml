@@ -47,6 +47,14 @@ rules:
 - apiGroups:
   - etcd.taffrail.dev
   resources:
+  - etcdrollbacks
+  verbs:
+  - list
+  - watch
+  - create
+- apiGroups:
+  - etcd.taffrail.dev
+  resources:
   - etcddefragmentations
   verbs:
   - get
@@ -71,6 +79,7 @@ rules:
   - etcdbackups/status
   - etcdbackupschedules/status
   - etcddefragmentations/status
+  - etcdrollbacks/status
   - etcdusers/status
   - etcdroles/status
   verbs:

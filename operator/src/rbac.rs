@@ -24,7 +24,7 @@ const fn rule(group: &'static str, resources: &'static [&'static str], verbs: &'
 }
 
 /// Rules for the namespaces of clusters: all of them, or the watched ones.
-pub const RULES: [Rule; 18] = [
+pub const RULES: [Rule; 19] = [
     // `patch` removes the annotations that confirm a data loss after they have been used.
     rule(
         "etcd.taffrail.dev",
@@ -43,6 +43,8 @@ pub const RULES: [Rule; 18] = [
         &["get", "list", "watch", "create", "delete"],
     ),
     rule("etcd.taffrail.dev", &["etcdbackupschedules"], &["get", "list", "watch"]),
+    // Annotations of a cluster can request a rollback.
+    rule("etcd.taffrail.dev", &["etcdrollbacks"], &["list", "watch", "create"]),
     // A policy creates defragmentations, and deletes old ones.
     rule(
         "etcd.taffrail.dev",
@@ -62,6 +64,7 @@ pub const RULES: [Rule; 18] = [
             "etcdbackups/status",
             "etcdbackupschedules/status",
             "etcddefragmentations/status",
+            "etcdrollbacks/status",
             "etcdusers/status",
             "etcdroles/status",
         ],

@@ -116,6 +116,16 @@ pub struct WaitFlags {
     pub timeout: Duration,
 }
 
+impl WaitFlags {
+    /// Returns the flags with the time that is left.
+    pub fn after(&self, elapsed: Duration) -> Self {
+        Self {
+            wait: self.wait,
+            timeout: self.timeout.saturating_sub(elapsed),
+        }
+    }
+}
+
 #[derive(Args, Debug)]
 pub struct BackupFlags {
     pub cluster: String,
@@ -201,13 +211,19 @@ impl PointInTimeFlags {
 pub struct RollBackFlags {
     pub cluster: String,
     /// The EtcdBackup to roll back to. Default with --revision or --time: the newest one from before.
-    #[arg(long, value_name = "BACKUP", required_unless_present_any = ["revision", "time"])]
+    #[arg(long, value_name = "BACKUP", required_unless_present_any = ["revision", "time", "cancel"])]
     pub to: Option<String>,
     #[command(flatten)]
     pub until: PointInTimeFlags,
     /// Repeat the cluster's name to confirm that everything written after the backup will be lost.
-    #[arg(long, value_name = "CLUSTER")]
-    pub accept_data_loss: String,
+    #[arg(long, value_name = "CLUSTER", required_unless_present = "cancel")]
+    pub accept_data_loss: Option<String>,
+    /// Cancel the cluster's rollback, if it has not begun to stop members.
+    #[arg(long, conflicts_with_all = ["to", "revision", "time", "accept_data_loss", "dry_run", "wait"])]
+    pub cancel: bool,
+    /// Print the EtcdRollback instead of creating it.
+    #[arg(long, conflicts_with = "wait")]
+    pub dry_run: bool,
     #[command(flatten)]
     pub wait: WaitFlags,
 }

@@ -41,6 +41,14 @@ rules:
 - apiGroups:
   - etcd.taffrail.dev
   resources:
+  - etcdrollbacks
+  verbs:
+  - list
+  - watch
+  - create
+- apiGroups:
+  - etcd.taffrail.dev
+  resources:
   - etcddefragmentations
   verbs:
   - get
@@ -65,6 +73,7 @@ rules:
   - etcdbackups/status
   - etcdbackupschedules/status
   - etcddefragmentations/status
+  - etcdrollbacks/status
   - etcdusers/status
   - etcdroles/status
   verbs:

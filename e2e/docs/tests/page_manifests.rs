@@ -1,7 +1,9 @@
 //! The types of the CRDs accept every manifest on the pages for users.
 
 use serde_json::{Value, json};
-use taffrail_crds::{EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdUser};
+use taffrail_crds::{
+    EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdRollback, EtcdUser,
+};
 use taffrail_e2e_docs::{Manifest, manifests, user_pages};
 
 fn all() -> Vec<Manifest> {
@@ -20,6 +22,7 @@ fn read(value: &Value) -> Result<(), String> {
         Some("EtcdBackup") => one::<EtcdBackup>(value),
         Some("EtcdBackupSchedule") => one::<EtcdBackupSchedule>(value),
         Some("EtcdDefragmentation") => one::<EtcdDefragmentation>(value),
+        Some("EtcdRollback") => one::<EtcdRollback>(value),
         Some("EtcdUser") => one::<EtcdUser>(value),
         Some("EtcdRole") => one::<EtcdRole>(value),
         // Other kinds are checked by the API server.

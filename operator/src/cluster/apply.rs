@@ -8,22 +8,19 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use taffrail_crds::{
     ACCEPT_DATA_LOSS, CLUSTER, CLUSTER_UID, EtcdCluster, EtcdClusterStatus, EtcdMember, GENERATION, KEPT, RECOVER_FROM,
-    RECOVERY, RESTARTED_FOR, ROLE, ROLL_BACK_TO, ROLL_BACK_UNTIL, RecoveryPhase, RecoveryStatus, RestorePhase,
-    RestoreStatus, RollBackPhase, RollBackStatus, SWITCH,
+    RECOVERY, RESTARTED_FOR, ROLE, RecoveryPhase, RecoveryStatus, RestorePhase, SWITCH,
 };
 
 use super::desired::DesiredState;
-use super::observe::backup_check::BackupCheck;
 use super::observe::{Observed, ObservedMember, own_pod};
 use super::plan::{Step, VOTER};
-use super::{resources, status};
+use super::{resources, rollback, status};
 use crate::error::Error;
 use crate::kube::objects::{Managed, create, create_owned, delete};
 use crate::kube::owner::{is_owned_by, owner};
 use crate::state::context::Context;
 use crate::work::adopter::{Adopter, adopter};
 use crate::work::copy::{copy_pod, is_complete, kept_claim, kept_name};
-use crate::work::restore::check_pod;
 use crate::work::result;
 use taffrail_etcd_client::EtcdError;
 
@@ -123,7 +120,10 @@ impl StepExecutor<'_> {
             Step::ForceNewCluster { member, on } => {
                 self.patch_member_spec(member, json!({"forceNewCluster": on})).await
             }
-            Step::Restore(restore) => self.note_restore(restore).await,
+            Step::Restore(restore) => {
+                self.change_status(|status| status.restore = Some(*restore.clone()))
+                    .await
+            }
             Step::RestoreVolume { member } => self.run_restore(member).await,
             Step::CompleteRestore { member, key } => self.remember_restored(member, key).await,
             Step::StartAdoption => self.start_adoption().await,
@@ -131,8 +131,10 @@ impl StepExecutor<'_> {
                 let annotations = json!({"metadata": {"annotations": {SWITCH: "now"}}});
                 merge(&self.api::<Pod>(), pod, annotations).await
             }
-            Step::CheckBackup(backup) => self.check_backup(backup).await,
-            Step::RollBack { roll_back, restore } => self.roll_back(roll_back, restore.as_deref()).await,
+            Step::CheckBackup(backup) => rollback::check_backup(self.context, self.observed, backup).await,
+            Step::RollBack { roll_back, restore } => {
+                rollback::store_progress(self.context, self.observed, roll_back, restore.as_deref()).await
+            }
         }
         .map(|()| StepResult::Done)
     }
@@ -346,21 +348,6 @@ impl StepExecutor<'_> {
         }
     }
 
-    async fn note_restore(&self, restore: &RestoreStatus) -> Result<(), Error> {
-        let is_requested = restore.failures == 0 && self.observed.roll_back_to().is_some();
-        self.change_status(|status| {
-            status.restore = Some(restore.clone());
-            if is_requested {
-                self.observed.remember_roll_back(status);
-            }
-        })
-        .await?;
-        match is_requested || self.observed.repeats_roll_back() {
-            true => self.remove_request(ROLL_BACK_TO).await,
-            false => Ok(()),
-        }
-    }
-
     fn operator_image(&self) -> Result<&str, Error> {
         let image = self.context.settings.operator_image.as_deref();
         image.ok_or(Error::NoOperatorImage)
@@ -409,52 +396,9 @@ impl StepExecutor<'_> {
         .await
     }
 
-    async fn check_backup(&self, backup: &RestoreStatus) -> Result<(), Error> {
-        let image = self.operator_image()?;
-        let (cluster, names) = (&self.observed.cluster, &self.observed.names);
-        let pod = check_pod(cluster, names, backup, image);
-        create_owned(&self.api(), "Pod", &self.on_platform(pod)).await
-    }
-
-    /// Stores the chosen backup before any member stops. At the end the cluster ID is removed from the status, so that
-    /// the restored member can bootstrap the cluster again.
-    async fn roll_back(&self, roll_back: &RollBackStatus, restore: Option<&RestoreStatus>) -> Result<(), Error> {
-        if let Some(restore) = restore.filter(|one| self.observed.restore_status() != Some(one)) {
-            return self
-                .change_status(|status| status.restore = Some(restore.clone()))
-                .await;
-        }
-        let is_new = roll_back.phase == RollBackPhase::Stopping;
-        // The next roll-back needs another check.
-        if let BackupCheck::Passed(pod) = &self.observed.backup_check {
-            delete(
-                &self.api::<Pod>(),
-                &pod.name_any(),
-                &pod.uid().unwrap_or_default(),
-                None,
-            )
-            .await?;
-        }
-        self.change_status(|status| {
-            status.roll_back = Some(roll_back.clone());
-            if is_new {
-                self.observed.remember_roll_back(status);
-            }
-            if roll_back.phase == RollBackPhase::Done {
-                status.cluster_id = None;
-            }
-        })
-        .await?;
-        // The operator may have stopped before it had removed the request.
-        match is_new || self.observed.repeats_roll_back() {
-            true => self.remove_request(ROLL_BACK_TO).await,
-            false => Ok(()),
-        }
-    }
-
     /// Removes the annotations of a request after it has been carried out, so that each confirmation counts only once.
     async fn remove_request(&self, of: &str) -> Result<(), Error> {
-        let annotations = json!({of: Value::Null, ROLL_BACK_UNTIL: Value::Null, ACCEPT_DATA_LOSS: Value::Null});
+        let annotations = json!({of: Value::Null, ACCEPT_DATA_LOSS: Value::Null});
         let used = json!({"metadata": {"annotations": annotations}});
         match self.observed.cluster.annotations().contains_key(of) {
             true => merge(&self.api::<EtcdCluster>(), &self.observed.names.cluster, used).await,

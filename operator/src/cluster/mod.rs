@@ -13,6 +13,7 @@ pub mod plan;
 mod prepare;
 mod reconcile;
 pub mod resources;
+mod rollback;
 pub mod space;
 pub mod status;
 mod upkeep;

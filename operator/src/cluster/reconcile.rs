@@ -15,7 +15,7 @@ use super::plan::{self, Plan, Step, plan};
 use super::prepare::secure::{self, CachedCertificates};
 use super::prepare::{auth, children};
 use super::status::{self, SecurityState};
-use super::{ownership, upkeep};
+use super::{ownership, rollback, upkeep};
 use crate::error::Error;
 use crate::kube::objects;
 use crate::names::{ObjectNames, key_of};
@@ -94,7 +94,9 @@ impl Iteration {
         let auth_enabled = secure::passwords(context, &mut observed).await?;
         update_watchlist(context, &observed);
         let certificates = secure::rotate(context, &mut observed, certificates).await?;
+        rollback::admit(context, &mut observed).await;
         observe::work(context, &mut observed).await?;
+        rollback::report(context, &mut observed).await;
         let desired = desire(context, &mut observed);
         if let Some((name, schedule)) = plan::upgrade_backup(&observed, &desired) {
             observe::upgrade_backup(context, &mut observed, &name, &schedule).await?;

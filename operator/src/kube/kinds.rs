@@ -8,7 +8,8 @@ use kube::api::{Api, ListParams, PartialObjectMeta};
 use kube::core::NamespaceResourceScope;
 use serde::de::DeserializeOwned;
 use taffrail_crds::{
-    EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdUser, KINDS, yaml_of,
+    EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdRollback, EtcdUser,
+    KINDS, yaml_of,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,6 +28,7 @@ pub async fn wait(client: &Client, namespaces: &[Option<String>]) {
         listed::<EtcdBackup>(&scoped(client, namespace.as_deref())).await;
         listed::<EtcdBackupSchedule>(&scoped(client, namespace.as_deref())).await;
         listed::<EtcdDefragmentation>(&scoped(client, namespace.as_deref())).await;
+        listed::<EtcdRollback>(&scoped(client, namespace.as_deref())).await;
         listed::<EtcdUser>(&scoped(client, namespace.as_deref())).await;
         listed::<EtcdRole>(&scoped(client, namespace.as_deref())).await;
     }

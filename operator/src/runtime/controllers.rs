@@ -25,8 +25,8 @@ use super::health::Readiness;
 use super::object_controller::{Guarded, Scope};
 use super::own_clusters::OwnClusters;
 use super::watches::{
-    all, cluster_of, hash_without_progress, labelled, managed, of_changed_cluster, of_role, of_secret, owner,
-    owner_or_cluster, schedule_of, using_secret,
+    all, cluster_of, cluster_of_rollback, hash_without_progress, labelled, managed, of_changed_cluster, of_role,
+    of_secret, owner, owner_or_cluster, schedule_of, using_secret,
 };
 use crate::access::{self, AccessObject};
 use crate::args::Run;
@@ -107,6 +107,7 @@ fn run_clusters(
         .watches(managed(), owner_or_cluster::<Service>)
         .watches(managed(), owner_or_cluster::<PodDisruptionBudget>)
         .watches(labelled(CAUSE), owner_or_cluster::<EtcdDefragmentation>)
+        .watches(all(), cluster_of_rollback)
         .watches(all(), using_secret(store.clone()))
         .triggered_by(changed);
     running.spawn(clusters.run(move |cluster, context| reconcile_cluster(cluster, context, known.clone())));

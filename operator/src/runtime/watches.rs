@@ -11,8 +11,8 @@ use kube::runtime::watcher;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 use taffrail_crds::{
-    CLUSTER, ConditionType, EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdRole, EtcdUser, MANAGED_BY, MANAGER,
-    SCHEDULE,
+    CLUSTER, ConditionType, EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdRole, EtcdRollback, EtcdUser, MANAGED_BY,
+    MANAGER, SCHEDULE,
 };
 
 use super::object_controller::Guarded;
@@ -79,6 +79,11 @@ pub fn hash_without_progress(schedule: &Guarded<EtcdBackupSchedule>) -> Option<u
 pub fn cluster_of<K: AccessObject>(object: &Guarded<K>) -> Option<ObjectRef<Guarded<EtcdCluster>>> {
     let object = object.0.as_ref().ok()?;
     Some(ObjectRef::new(object.cluster_name()).within(&object.namespace()?))
+}
+
+pub fn cluster_of_rollback(request: &Guarded<EtcdRollback>) -> Option<ObjectRef<Guarded<EtcdCluster>>> {
+    let request = request.0.as_ref().ok()?;
+    Some(ObjectRef::new(&request.spec.cluster_ref.name).within(&request.namespace()?))
 }
 
 fn references<K: Managed>(store: &Store<Guarded<K>>, so: impl Fn(&K) -> bool) -> Vec<ObjectRef<Guarded<K>>> {

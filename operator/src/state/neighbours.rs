@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
-use taffrail_crds::{BackupTarget, EtcdBackupSchedule, EtcdCluster, ROLL_BACK_TO, RestorePhase};
+use kube::core::DeserializeGuard;
+use taffrail_crds::{BackupTarget, EtcdBackupSchedule, EtcdCluster, EtcdRollback, ROLL_BACK_TO, RestorePhase};
 
 use super::context::Context;
 
@@ -66,10 +67,20 @@ impl Neighbours {
                 .or_default()
                 .push(one.name_any());
         }
+        // In this order, because a request moves from the cluster's annotations to an EtcdRollback.
+        let mut restored = restored(&clusters.list(&every).await?.items);
+        let rollbacks = Api::<DeserializeGuard<EtcdRollback>>::namespaced(context.client.clone(), namespace);
+        let rollbacks = rollbacks
+            .list(&every)
+            .await?
+            .into_iter()
+            .filter_map(|guarded| guarded.0.ok());
+        let open = rollbacks.filter(|request| !request.phase().is_final());
+        restored.backups.extend(open.map(|request| request.spec.backup_name));
         let reading = Arc::new(Reading {
             schedules_of,
             at: now,
-            restored: restored(&clusters.list(&every).await?.items),
+            restored,
             schedules: schedules
                 .map(|one| (one.name_any(), one.uid(), location(&one.spec.template.target)))
                 .collect(),

@@ -84,7 +84,7 @@ pub fn check_name(names: &ObjectNames) -> String {
     format!("{}-check-backup", names.cluster)
 }
 
-/// Annotation of that pod: hash of what it checks.
+/// Annotation of that pod: hash of what it checks, and the UID of the EtcdRollback.
 pub const CHECKED: &str = "etcd.taffrail.dev/checked-backup";
 
 pub fn backup_hash(backup: &RestoreStatus) -> String {
@@ -100,7 +100,6 @@ pub fn check_pod(cluster: &EtcdCluster, names: &ObjectNames, backup: &RestoreSta
         other => other,
     };
     let mut metadata = pod::metadata(cluster, check_name(names));
-    metadata.annotations = Some([(CHECKED.to_owned(), backup_hash(backup))].into());
     pod::add_metadata(&mut metadata, &backup.pod);
     let container = pod::tool("check", image, &request, &backup.pod, mounts);
     let pull_secrets = &cluster.spec.pod_template.image_pull_secrets;

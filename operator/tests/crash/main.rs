@@ -22,6 +22,7 @@ mod restarts;
 mod restores;
 mod rights;
 mod roll_backs;
+mod rollback_requests;
 mod runner;
 mod secrets;
 mod security;

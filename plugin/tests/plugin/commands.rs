@@ -270,7 +270,7 @@ async fn restore_creates_a_new_cluster_and_never_changes_an_existing_one() {
     assert_eq!(made["spec"]["storage"]["size"], "2Gi");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn roll_back_requires_confirmation_and_a_backup_of_the_cluster() {
     let double = world();
     double.put(OURS, "etcdbackups", backup("good", "demo", "Succeeded"));
@@ -283,13 +283,19 @@ async fn roll_back_requires_confirmation_and_a_backup_of_the_cluster() {
         assert_eq!(double.run(line).await.code, code, "{line}");
     }
     assert!(double.0.requests().iter().all(|request| request.starts_with("GET ")));
-    let ended = double.run("roll-back demo --to good --accept-data-loss demo").await;
+    let printed = double.run(&format!("{ROLL_BACK} --dry-run")).await.out;
+    assert!(
+        printed.contains("kind: EtcdRollback") && double.0.writes() == 0,
+        "{printed}"
+    );
+    rollback_becomes(&double, "Pending");
+    let ended = double.run(ROLL_BACK).await;
     assert_eq!(ended.code, 0, "{}", ended.notes);
-    let annotations = double.get("etcdclusters", "demo").unwrap()["metadata"]["annotations"].clone();
-    assert_eq!(annotations["etcd.taffrail.dev/roll-back-to"], "good");
-    assert_eq!(annotations["etcd.taffrail.dev/accept-data-loss"], "demo/a1b2");
-    // Without this annotation the operator would take a second request for the same backup for a repetition.
-    assert!(annotations["etcd.taffrail.dev/roll-back-request"].is_string());
+    let confirmation = json!({"clusterUid": "uid-1", "clusterId": "a1b2"});
+    assert_eq!(
+        rollback_spec(&double),
+        json!({"clusterRef": {"name": "demo"}, "backupName": "good", "acceptDataLoss": confirmation})
+    );
     // Repeating the command does not repeat the request.
     assert_eq!(
         double
@@ -298,6 +304,7 @@ async fn roll_back_requires_confirmation_and_a_backup_of_the_cluster() {
             .code,
         0
     );
+    assert_eq!(double.0.writes(), 1);
     double.put(OURS, "etcdbackups", backup("later", "demo", "Succeeded"));
     assert_eq!(
         double
@@ -308,7 +315,7 @@ async fn roll_back_requires_confirmation_and_a_backup_of_the_cluster() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn roll_back_to_a_moment_finds_the_backup_from_before() {
     let double = world();
     for (name, hour) in [("early", "01"), ("middle", "02"), ("late", "04")] {
@@ -317,21 +324,83 @@ async fn roll_back_to_a_moment_finds_the_backup_from_before() {
         backup["status"]["artifact"] = artifact;
         double.put(OURS, "etcdbackups", backup);
     }
+    rollback_becomes(&double, "Pending");
     let too_early = "roll-back demo --time 2026-12-22T01:00:01Z --accept-data-loss demo";
     assert_eq!(double.run(too_early).await.code, 3);
     let ended = double
         .run("roll-back demo --time 2026-12-22T03:00:00Z --accept-data-loss demo")
         .await;
     assert_eq!(ended.code, 0, "{}", ended.notes);
-    let annotations = double.get("etcdclusters", "demo").unwrap()["metadata"]["annotations"].clone();
-    assert_eq!(annotations["etcd.taffrail.dev/roll-back-to"], "middle");
-    assert_eq!(annotations["etcd.taffrail.dev/roll-back-until"], "2026-12-22T03:00:00Z");
+    assert_eq!(rollback_spec(&double)["backupName"], "middle");
+    assert_eq!(rollback_spec(&double)["until"]["time"], "2026-12-22T03:00:00.000000Z");
 }
 
-#[tokio::test]
-async fn roll_back_ignores_the_status_of_an_earlier_one() {
+const ROLL_BACK: &str = "roll-back demo --to good --accept-data-loss demo";
+const ROLLBACK_NAME: &str = "demo-20261122-120000";
+
+fn backed_up() -> Double {
     let double = world();
     double.put(OURS, "etcdbackups", backup("good", "demo", "Succeeded"));
+    double
+}
+
+fn rollback_becomes(double: &Double, phase: &str) {
+    let status = json!({"phase": phase, "message": format!("it is {phase}")});
+    double.later("etcdrollbacks", ROLLBACK_NAME, json!({"status": status}));
+}
+
+fn rollback_spec(double: &Double) -> Value {
+    double.get("etcdrollbacks", ROLLBACK_NAME).unwrap()["spec"].clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn roll_back_waits_for_the_result_of_its_object() {
+    for (end, code) in [("Succeeded", 0), ("Failed", 1), ("Cancelled", 1)] {
+        let double = backed_up();
+        for phase in ["Pending", "Pending", "Running", end] {
+            rollback_becomes(&double, phase);
+        }
+        let ended = double.run(&format!("{ROLL_BACK} --wait")).await;
+        assert_eq!(ended.code, code, "{}", ended.notes);
+        assert!((ended.out + &ended.notes).contains(&format!("it is {end}")));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_pending_rollback_is_cancelled() {
+    for (phase, code) in [("Pending", 0), ("Running", 1), ("Succeeded", 3)] {
+        let double = backed_up();
+        rollback_becomes(&double, phase);
+        double.run(ROLL_BACK).await;
+        assert_eq!(double.run("roll-back demo --cancel").await.code, code, "{phase}");
+        assert_eq!(rollback_spec(&double)["cancel"] == true, code == 0, "{phase}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn roll_back_leaves_no_request_that_an_older_operator_ignores() {
+    let double = backed_up();
+    assert_eq!(double.run(ROLL_BACK).await.code, 6);
+    assert_eq!(rollback_spec(&double)["cancel"], true);
+
+    let double = backed_up();
+    double.0.not_installed(Some("etcdrollbacks"));
+    assert_eq!(double.run(ROLL_BACK).await.code, 6);
+    let metadata = double.get("etcdclusters", "demo").unwrap()["metadata"].to_string();
+    assert!(
+        double.0.writes() == 2 && !metadata.contains("etcd.taffrail.dev/"),
+        "{metadata}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn roll_back_by_annotations_ignores_the_status_of_an_earlier_one() {
+    let double = backed_up();
+    double.0.forbid("etcdrollbacks");
+    let taken = json!({"metadata": {"annotations": {"etcd.taffrail.dev/roll-back-to": null}}});
+    for change in [json!({}), taken, json!({}), json!({})] {
+        double.later("etcdclusters", "demo", change);
+    }
     let roll_back = |phase: &str, at: &str| json!({"phase": phase, "to": "good", "startedAt": at});
     let restore = |phase: &str| json!({"phase": phase, "object": {"target": target(), "key": "k"}});
     let mut old = cluster("demo", running());
@@ -357,6 +426,8 @@ async fn roll_back_ignores_the_status_of_an_earlier_one() {
         "{}",
         ended.notes
     );
+    let annotations = double.get("etcdclusters", "demo").unwrap()["metadata"]["annotations"].clone();
+    assert_eq!(annotations, json!({"etcd.taffrail.dev/accept-data-loss": "demo/a1b2"}));
     assert!(ended.out.contains("the old volumes are kept"), "{}", ended.out);
 }
 

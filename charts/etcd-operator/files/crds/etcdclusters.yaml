@@ -2788,6 +2788,10 @@ spec:
                     description: When the phase Done began (RFC 3339).
                     nullable: true
                     type: string
+                  objectUid:
+                    description: UID of the EtcdRollback. Absent if an earlier release started the rollback.
+                    nullable: true
+                    type: string
                   phase:
                     description: |-
                       `Stopping`: all members are being stopped. `KeepingAside`: the members are being removed, and their volumes are
@@ -2811,13 +2815,32 @@ spec:
                     description: Name of the EtcdBackup.
                     type: string
                   until:
-                    description: The value of the annotation `etcd.taffrail.dev/roll-back-until`.
+                    description: The last revision or moment to restore.
                     nullable: true
                     type: string
                 required:
                 - phase
                 - to
                 type: object
+              seenRollbacks:
+                description: The last 100 EtcdRollbacks, oldest first. They do not run again if they are recreated.
+                items:
+                  description: An EtcdRollback that the operator has seen.
+                  properties:
+                    hash:
+                      description: Hash of its name, confirmation, backup and point in time.
+                      type: string
+                    started:
+                      description: Whether it has changed the cluster.
+                      type: boolean
+                    uid:
+                      description: Its UID. An object with the same hash and another UID is a copy, and is refused.
+                      type: string
+                  required:
+                  - hash
+                  - uid
+                  type: object
+                type: array
               selector:
                 description: Labels of the members' pods, for the scale sub-resource.
                 nullable: true

@@ -114,6 +114,9 @@ pub fn object(kind: &str, name: &str, yaml: &str) -> Value {
     let mut merged = match kind {
         "EtcdBackup" => backup,
         "EtcdDefragmentation" | "EtcdRole" => json!({"clusterRef": {"name": "a"}}),
+        "EtcdRollback" => {
+            json!({"clusterRef": {"name": "a"}, "backupName": "b", "acceptDataLoss": {"clusterUid": "u"}})
+        }
         "EtcdUser" => json!({"clusterRef": {"name": "a"}, "noPassword": true}),
         "EtcdBackupSchedule" => json!({"schedule": "@daily", "template": backup}),
         _ => json!({}),

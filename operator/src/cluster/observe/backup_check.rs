@@ -15,7 +15,7 @@ use crate::work::result::{self, failure};
 
 /// The backup may have been damaged or deleted since an older check.
 const CHECK_AGE_MAX: SignedDuration = SignedDuration::from_mins(60);
-/// Then it is tried again.
+/// Then a temporary failure is retried.
 const FAILURE_AGE_MAX: SignedDuration = SignedDuration::from_mins(2);
 
 #[derive(Clone, Debug, Default)]
@@ -24,15 +24,18 @@ pub enum BackupCheck {
     None,
     Running,
     Passed(Pod),
-    Failed(Problem),
-    /// It was about another backup, or is too old.
+    Failed {
+        problem: Problem,
+        permanent: bool,
+    },
+    /// It was about another backup or request, or is too old.
     Outdated(Pod),
 }
 
 impl BackupCheck {
     pub fn result(&self) -> Result<(), Problem> {
         match self {
-            Self::Failed(problem) => Err(problem.clone()),
+            Self::Failed { problem, .. } => Err(problem.clone()),
             _ => Ok(()),
         }
     }
@@ -40,21 +43,35 @@ impl BackupCheck {
 
 pub async fn observe(context: &Context, observed: &Observed, backup: &RestoreStatus) -> Result<BackupCheck, Error> {
     let pod = own_pod(context, observed, &check_name(&observed.names)).await?;
-    Ok(pod.map_or(BackupCheck::None, |pod| state(pod, backup, observed.now)))
+    Ok(pod.map_or(BackupCheck::None, |pod| {
+        state(pod, &subject(observed, backup), observed.now)
+    }))
 }
 
-fn state(pod: Pod, backup: &RestoreStatus, now: Timestamp) -> BackupCheck {
-    let is_same = pod.annotations().get(CHECKED) == Some(&backup_hash(backup));
+/// Identifies a check. Its result counts only for the request that it was made for.
+pub fn subject(observed: &Observed, backup: &RestoreStatus) -> String {
+    let request = observed.confirmed_rollback().and_then(ResourceExt::uid);
+    format!("{}/{}", backup_hash(backup), request.unwrap_or_default())
+}
+
+fn state(pod: Pod, subject: &str, now: Timestamp) -> BackupCheck {
+    let is_same = pod.annotations().get(CHECKED).is_some_and(|checked| checked == subject);
     let age = |since: Option<Timestamp>| since.map_or(SignedDuration::ZERO, |since| now.duration_since(since));
+    let created = pod.creation_timestamp().map(|time| time.0);
     match result::phase(&pod) {
         _ if pods::is_terminating(&pod) => BackupCheck::Running,
-        _ if !is_same || age(pod.creation_timestamp().map(|time| time.0)) > CHECK_AGE_MAX => BackupCheck::Outdated(pod),
+        _ if !is_same || age(created) > CHECK_AGE_MAX => BackupCheck::Outdated(pod),
         "Succeeded" => BackupCheck::Passed(pod),
-        "Failed" if age(pods::ended_at(&pod)) > FAILURE_AGE_MAX => BackupCheck::Outdated(pod),
+        "Failed" if !failure(&pod).permanent && age(pods::ended_at(&pod).or(created)) > FAILURE_AGE_MAX => {
+            BackupCheck::Outdated(pod)
+        }
         "Failed" => {
             let why = failure(&pod);
             let message = format!("the cluster is not rolled back: {}: {}", why.reason, why.message);
-            BackupCheck::Failed(Problem::new("BackupCheckFailed", message))
+            BackupCheck::Failed {
+                problem: Problem::new("BackupCheckFailed", message),
+                permanent: why.permanent,
+            }
         }
         _ => BackupCheck::Running,
     }

@@ -66,6 +66,8 @@ pub struct Observed {
     pub credentials: ClientCredentials,
     /// The backup to bootstrap or roll back from. None if the cluster needs no restore now.
     pub restore_source: Option<Result<RestoreStatus, Problem>>,
+    /// See [`Self::confirmed_rollback`].
+    pub rollback: Option<taffrail_crds::EtcdRollback>,
     /// The check of that backup before a roll-back.
     pub backup_check: BackupCheck,
     /// The pod that restores the backup to the first member's volume.
@@ -330,6 +332,7 @@ impl Observed {
             cluster_version: None,
             credentials: ClientCredentials::default(),
             restore_source: None,
+            rollback: None,
             backup_check: BackupCheck::default(),
             restore_pod: None,
             adoption: None,

@@ -4,8 +4,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use taffrail_crds::{
-    Artifact, BACKUP_OF, BackupPhase, EtcdBackup, PointInTime, ROLL_BACK_UNTIL, Restore, RestoreObject, RestorePhase,
-    RestoreSource, RestoreStatus, SCHEDULE,
+    Artifact, BACKUP_OF, BackupPhase, EtcdBackup, PointInTime, Restore, RestoreObject, RestorePhase, RestoreSource,
+    RestoreStatus, SCHEDULE,
 };
 
 use super::{Observed, backup_check};
@@ -52,7 +52,7 @@ pub async fn observe_restore(context: &Context, observed: &mut Observed) -> Resu
 /// Returns whether a restore or roll-back is requested for which no backup has been chosen yet, or whose last attempt
 /// failed.
 fn needs_choice(observed: &Observed) -> bool {
-    if observed.roll_back_to().is_some() {
+    if observed.confirmed_rollback().is_some() {
         return true;
     }
     let undecided = observed
@@ -63,8 +63,7 @@ fn needs_choice(observed: &Observed) -> bool {
 
 /// Returns how to restore by the spec, which matters only until the cluster has started for the first time.
 fn declared(observed: &Observed) -> Option<Restore> {
-    let is_rolled_back = |restore: &RestoreStatus| restore.roll_back;
-    if observed.roll_back_to().is_some() || observed.restore_status().is_some_and(is_rolled_back) {
+    if observed.confirmed_rollback().is_some() || observed.last_rollback().is_some() {
         return None;
     }
     observed.cluster.spec.bootstrap.as_ref()?.initial_data()
@@ -73,9 +72,9 @@ fn declared(observed: &Observed) -> Option<Restore> {
 async fn choose(context: &Context, observed: &Observed) -> Result<Result<RestoreStatus, Problem>, Error> {
     let how = declared(observed);
     let how = how.as_ref();
-    let source = match (observed.roll_back_to(), how) {
-        (Some(name), _) => RestoreSource {
-            backup_name: Some(name.to_owned()),
+    let source = match (observed.confirmed_rollback(), how) {
+        (Some(request), _) => RestoreSource {
+            backup_name: Some(request.spec.backup_name.clone()),
             ..RestoreSource::default()
         },
         (None, Some(restore)) => restore.source.clone(),
@@ -114,41 +113,26 @@ async fn choose(context: &Context, observed: &Observed) -> Result<Result<Restore
         }
     };
     let found = found.and_then(|backup| of_this_cluster(observed, backup));
-    let chosen = found.map(|backup| of_backup(observed, how, &backup));
-    Ok(match observed.roll_back_to() {
-        Some(_) => chosen.and_then(|chosen| with_point_in_time(observed, chosen)),
-        None => chosen,
-    })
+    Ok(found.map(|backup| of_backup(observed, how, &backup)))
 }
 
-/// `until` in the spec is for the bootstrap. A roll-back has an annotation instead.
-fn with_point_in_time(observed: &Observed, chosen: RestoreStatus) -> Result<RestoreStatus, Problem> {
-    let until = observed.cluster.annotations().get(ROLL_BACK_UNTIL);
-    let until = until.map(|text| {
-        let invalid = |why| {
-            Problem::new(
-                "InvalidPointInTime",
-                format!("the annotation {ROLL_BACK_UNTIL}={text} {why}"),
-            )
-        };
-        text.parse().map_err(invalid)
-    });
-    Ok(RestoreStatus {
-        until: until.transpose()?,
-        ..chosen
-    })
-}
-
-/// Refuses to roll a running cluster back to another cluster's backup, unless an annotation confirms it.
+/// Refuses to roll a running cluster back to another cluster's backup, unless the request names that cluster.
 fn of_this_cluster(observed: &Observed, backup: EtcdBackup) -> Result<EtcdBackup, Problem> {
     let of = backup.spec.cluster_ref.name.clone();
-    let is_meant = of == observed.names.cluster || observed.cluster.annotations().get(BACKUP_OF) == Some(&of);
-    if observed.roll_back_to().is_none() || is_meant {
+    let Some(request) = observed.confirmed_rollback() else {
+        return Ok(backup);
+    };
+    let named = request
+        .spec
+        .backup_of
+        .as_ref()
+        .or(observed.cluster.annotations().get(BACKUP_OF));
+    if of == observed.names.cluster || named == Some(&of) {
         return Ok(backup);
     }
     let message = format!(
-        "the EtcdBackup {} belongs to the cluster {of}. To use it nevertheless, also set the annotation \
-        {BACKUP_OF}={of}",
+        "the EtcdBackup {} belongs to the cluster {of}. To use it nevertheless, set spec.backupOf of the \
+        EtcdRollback, or the cluster's annotation {BACKUP_OF}={of}",
         backup.name_any()
     );
     Err(Problem::new("BackupOfOtherCluster", message))
@@ -262,11 +246,14 @@ fn chosen(observed: &Observed, how: Option<&Restore>) -> RestoreStatus {
         cluster: None,
         backup_name: None,
         artifact: None,
-        until: how.and_then(|how| how.until.clone()),
+        until: match observed.confirmed_rollback() {
+            Some(request) => request.spec.until.clone(),
+            None => how.and_then(|how| how.until.clone()),
+        },
         bump_revision: how.map_or(taffrail_crds::DEFAULT_BUMP, |how| how.bump_revision),
         mark_compacted: how.is_none_or(|how| how.mark_compacted),
         pod: how.map(|how| how.pod.clone()).unwrap_or_default(),
-        roll_back: observed.roll_back_to().is_some(),
+        roll_back: observed.confirmed_rollback().is_some(),
         failures: 0,
         failed_generation: None,
         reason: None,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
-use taffrail_crds::{CLUSTER_UID, EtcdMember, ExistingVolumes, MEMBER};
+use taffrail_crds::{CLUSTER_UID, EtcdMember, ExistingVolumes, KEPT, LeavingReason, MEMBER};
 
 use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
@@ -13,6 +13,9 @@ use crate::cluster::observe::Observed;
 use crate::cluster::resources::{MEMBER_ID, PEER_URL, id_on};
 
 pub fn adopt(observed: &Observed, _: &DesiredState) -> Option<Plan> {
+    if let Some(why) = interrupted_rollback(observed) {
+        return Some(Plan::blocked(Phase::Invalid, why));
+    }
     let (claims, records) = (&observed.left_claims, &observed.left_records);
     if observed.cluster_id().is_some()
         || observed.restore_status().is_some()
@@ -33,6 +36,43 @@ pub fn adopt(observed: &Observed, _: &DesiredState) -> Option<Plan> {
     }
 }
 
+/// Returns what to do if the only data are on volumes that a rollback has retained. That happens if the cluster loses its
+/// status, and with it the chosen backup, in the middle of the rollback.
+fn interrupted_rollback(observed: &Observed) -> Option<String> {
+    if observed.cluster_id().is_some() || observed.restore_status().is_some() {
+        return None;
+    }
+    let bootstrap = observed.cluster.spec.bootstrap.clone().unwrap_or_default();
+    let is_decided = bootstrap.existing_volumes == Some(ExistingVolumes::Ignore) || bootstrap.initial_data().is_some();
+    let of_members = observed.members.iter().filter_map(|member| member.volume.as_ref());
+    let mut claims = of_members.chain(&observed.orphans).chain(&observed.left_claims);
+    if (is_decided && observed.left_records.is_empty()) || claims.any(|claim| id_on(claim, MEMBER_ID).is_some()) {
+        return None;
+    }
+    let reason = format!("{:?}", LeavingReason::RolledBack);
+    let retained = observed
+        .kept
+        .iter()
+        .filter(|claim| claim.annotations().get(KEPT) == Some(&reason));
+    let retained: Vec<String> = retained.map(ResourceExt::name_any).collect();
+    let records: Vec<String> = observed.left_records.iter().map(ResourceExt::name_any).collect();
+    let first = if records.is_empty() {
+        String::new()
+    } else {
+        format!(" First run: kubectl delete etcdmember {}.", records.join(" "))
+    };
+    let patch = r#"{"spec":{"bootstrap":{"restore":{"source":{"backupName":"BACKUP"}}}}}"#;
+    (!retained.is_empty()).then(|| {
+        format!(
+            "an earlier cluster with this name was rolled back, and only the volumes from before the rollback are \
+            left: {}.{first} To start from a backup: kubectl patch etcdcluster {} --type merge -p '{patch}'. To start \
+            empty, set spec.bootstrap.existingVolumes to Ignore",
+            retained.join(", "),
+            observed.names.cluster
+        )
+    })
+}
+
 /// Returns the claims whose members were once part of a cluster.
 fn used_claims(observed: &Observed) -> impl Iterator<Item = &PersistentVolumeClaim> {
     observed
@@ -51,7 +91,7 @@ fn adopt_next(observed: &Observed) -> Plan {
             annotate pvc NAME {}=unused",
             earlier.len(),
             names(observed),
-            taffrail_crds::KEPT
+            KEPT
         );
         return Plan::blocked(Phase::Invalid, why);
     }

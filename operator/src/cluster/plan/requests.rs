@@ -6,27 +6,27 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use taffrail_crds::{
-    ACCEPT_DATA_LOSS, ConditionType, EtcdClusterStatus, RECOVER_FROM, ROLL_BACK_REQUEST, ROLL_BACK_TO, ROLL_BACK_UNTIL,
-    RollBackPhase,
+    ACCEPT_DATA_LOSS, ConditionType, EtcdClusterStatus, HANDLED_REQUESTS, RECOVER_FROM, ROLL_BACK_REQUEST,
+    ROLL_BACK_TO, ROLL_BACK_UNTIL, RecoveryPhase,
 };
 
 use crate::cluster::observe::Observed;
 
-/// Requests that are remembered.
-const HANDLED_MAX: usize = 50;
+/// Requests that are remembered. None is forgotten: once there are so many, confirmations must name the state.
+const HANDLED_MAX: usize = 200;
 
 impl Observed {
-    /// Returns the EtcdBackup that a person wants to roll back to.
-    pub fn roll_back_to(&self) -> Option<&str> {
-        let to = self.cluster.annotations().get(ROLL_BACK_TO)?;
-        // In a cluster that has never run, the request was meant for an earlier one.
-        let status = self
-            .cluster
-            .status
-            .as_ref()
-            .filter(|status| status.cluster_id.is_some() || status.roll_back.is_some())?;
-        let state = status.cluster_id.as_deref();
-        self.is_confirmed(&self.roll_back_request()?, state).then_some(to)
+    /// Describes the rollback that the annotations request, if it is confirmed and was not handled before.
+    pub fn new_roll_back_request(&self) -> Option<String> {
+        let state = self.cluster.status.as_ref()?.cluster_id.as_deref();
+        let token = self.cluster.annotations().get(ROLL_BACK_REQUEST);
+        let request = self.with_state(self.roll_back_request(token)?);
+        // Earlier releases left the token of a request behind. It does not make another, older request new.
+        let handled = self.handled_requests();
+        let is_spent = token.is_some_and(|token| handled.iter().any(|text| text.ends_with(&format!(" by {token}"))));
+        let is_old = handled.contains(&request)
+            || (is_spent && handled.contains(&self.with_state(self.roll_back_request(None)?)));
+        (!is_old && self.is_confirmed(&request, state)).then_some(request)
     }
 
     /// Returns the member with which a person wants to continue after the quorum was lost.
@@ -46,12 +46,6 @@ impl Observed {
         Some(time_text(lost.last_transition_time.0))
     }
 
-    /// Returns whether the roll-back that the annotations request was started before.
-    pub fn repeats_roll_back(&self) -> bool {
-        self.roll_back_request()
-            .is_some_and(|request| self.is_handled(&request))
-    }
-
     /// Returns whether the recovery that the annotations request was carried out before.
     pub fn repeats_recovery(&self) -> bool {
         self.recovery_request().is_some_and(|request| self.is_handled(&request))
@@ -59,11 +53,15 @@ impl Observed {
 
     /// Remembers the present request, so that it has no effect if it is applied again.
     pub fn remember_roll_back(&self, status: &mut EtcdClusterStatus) {
-        remember(status, self.roll_back_request());
+        let request = self.roll_back_request(self.cluster.annotations().get(ROLL_BACK_REQUEST));
+        let with_state = request.clone().map(|request| self.with_state(request));
+        let requests = self.handled_requests().into_iter().chain(request).chain(with_state);
+        remember(&mut status.handled_requests, requests);
     }
 
     pub fn remember_recovery(&self, status: &mut EtcdClusterStatus) {
-        remember(status, self.recovery_request());
+        let requests = self.handled_requests().into_iter().chain(self.recovery_request());
+        remember(&mut status.handled_requests, requests);
     }
 
     fn is_confirmed(&self, request: &str, state: Option<&str>) -> bool {
@@ -81,39 +79,63 @@ impl Observed {
     }
 
     fn is_handled(&self, request: &str) -> bool {
-        let Some(status) = &self.cluster.status else {
-            return false;
-        };
-        // Earlier releases remember only the last roll-back.
-        let last = status
-            .roll_back
-            .as_ref()
-            .filter(|last| last.phase == RollBackPhase::Done);
-        let last = last.map(|last| roll_back_text(&last.to, last.until.as_ref(), last.request.as_ref()));
-        last.as_deref() == Some(request) || status.handled_requests.iter().any(|one| one == request)
+        let handled = self.handled_requests();
+        handled.len() >= HANDLED_MAX || handled.iter().any(|text| text == request)
     }
 
-    fn roll_back_request(&self) -> Option<String> {
+    /// Returns the requests that the status or its copy in an annotation knows.
+    pub fn handled_requests(&self) -> Vec<String> {
+        let status = self.cluster.status.as_ref();
+        let mut handled = status.map(|status| status.handled_requests.clone()).unwrap_or_default();
+        let copy = self.cluster.annotations().get(HANDLED_REQUESTS);
+        let copy = copy.and_then(|text| serde_json::from_str::<Vec<String>>(text).ok());
+        remember(&mut handled, copy.unwrap_or_default());
+        // Earlier releases stored only the last rollback and the last recovery.
+        let rollback = self.last_rollback().filter(|last| last.object_uid.is_none());
+        remember(
+            &mut handled,
+            rollback.map(|last| roll_back_text(&last.to, last.until.as_ref(), last.request.as_ref())),
+        );
+        let recovery = status.and_then(|status| status.recovery.as_ref());
+        let recovery = recovery.filter(|last| last.phase == RecoveryPhase::Done);
+        remember(&mut handled, recovery.map(|last| recovery_text(&last.survivor)));
+        handled
+    }
+
+    fn roll_back_request(&self, token: Option<&String>) -> Option<String> {
         let annotations = self.cluster.annotations();
-        let to = annotations.get(ROLL_BACK_TO)?;
         Some(roll_back_text(
-            to,
+            annotations.get(ROLL_BACK_TO)?,
             annotations.get(ROLL_BACK_UNTIL),
-            annotations.get(ROLL_BACK_REQUEST),
+            token,
         ))
+    }
+
+    /// Adds the state that the confirmation names: the same backup for another cluster ID is another request.
+    fn with_state(&self, request: String) -> String {
+        let confirmation = self.cluster.annotations().get(ACCEPT_DATA_LOSS);
+        match confirmation.and_then(|text| text.split_once('/')) {
+            Some((_, state)) => format!("{request} for {state}"),
+            None => request,
+        }
     }
 
     fn recovery_request(&self) -> Option<String> {
         let from = self.cluster.annotations().get(RECOVER_FROM)?;
-        Some(format!("recover from {from}"))
+        Some(recovery_text(from))
     }
 }
 
-fn remember(status: &mut EtcdClusterStatus, request: Option<String>) {
-    let handled = &mut status.handled_requests;
-    handled.extend(request.filter(|request| !handled.contains(request)));
-    let forgotten = handled.len().saturating_sub(HANDLED_MAX);
-    handled.drain(..forgotten);
+fn remember(handled: &mut Vec<String>, requests: impl IntoIterator<Item = String>) {
+    for request in requests {
+        if handled.len() < HANDLED_MAX && !handled.contains(&request) {
+            handled.push(request);
+        }
+    }
+}
+
+fn recovery_text(survivor: &str) -> String {
+    format!("recover from {survivor}")
 }
 
 /// Conditions have whole seconds.

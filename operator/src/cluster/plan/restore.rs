@@ -6,7 +6,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
-use taffrail_crds::{RestorePhase, RestoreStatus};
+use taffrail_crds::{RestorePhase, RestoreStatus, RollBackPhase};
 
 use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
@@ -69,7 +69,9 @@ fn decide(observed: &Observed) -> Option<Plan> {
 /// failure. Such a change may be the remedy, whatever it is.
 fn new_attempt(observed: &Observed, failed: &RestoreStatus) -> Option<Plan> {
     let chosen = observed.restore_source.as_ref().and_then(|source| source.as_ref().ok());
-    let is_new = |chosen: &&RestoreStatus| observed.roll_back_to().is_some() || !is_same(chosen, failed);
+    let is_new = |chosen: &&RestoreStatus| {
+        observed.confirmed_rollback().is_some() || (!chosen.roll_back && !is_same(chosen, failed))
+    };
     let may_help =
         failed.phase == RestorePhase::Failed && failed.failed_generation != observed.cluster.metadata.generation;
     let again = RestoreStatus {
@@ -79,6 +81,7 @@ fn new_attempt(observed: &Observed, failed: &RestoreStatus) -> Option<Plan> {
         message: None,
         ..failed.clone()
     };
+    let request = observed.confirmed_rollback().filter(|_| chosen.is_some());
     let chosen = chosen.filter(is_new).or(may_help.then_some(&again))?;
     let why = match is_same(chosen, failed) {
         true => format!("trying {} again", chosen.source()),
@@ -89,11 +92,16 @@ fn new_attempt(observed: &Observed, failed: &RestoreStatus) -> Option<Plan> {
         failed_at: failed.failed_at.clone(),
         ..chosen.clone()
     };
-    Some(Plan::new(Phase::Restoring, Step::Restore(Box::new(chosen)), why))
+    let step = match request {
+        // The old members are already gone.
+        Some(request) => super::roll_back::first_step(observed, request, RollBackPhase::Done, chosen),
+        None => Step::Restore(Box::new(chosen)),
+    };
+    Some(Plan::new(Phase::Restoring, step, why))
 }
 
 /// Returns whether both restore the same data in the same way.
-pub fn is_same(chosen: &RestoreStatus, failed: &RestoreStatus) -> bool {
+fn is_same(chosen: &RestoreStatus, failed: &RestoreStatus) -> bool {
     let plain = |status: &RestoreStatus| {
         let from = (status.object.clone(), status.cluster.clone(), status.until.clone());
         (from, status.pod.clone(), status.artifact.clone())

@@ -2,7 +2,10 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
-use taffrail_crds::{LeavingReason, RestorePhase, RestoreStatus, RollBackPhase, RollBackStatus};
+use taffrail_crds::{
+    ACCEPT_DATA_LOSS, EtcdRollback, LeavingReason, ROLL_BACK_REQUEST, ROLL_BACK_TO, RestorePhase, RestoreStatus,
+    RollBackPhase, RollBackStatus,
+};
 
 use super::Step;
 use super::tests::Fixture;
@@ -165,13 +168,13 @@ fn bootstrapped_cluster_is_never_restored() {
     assert_eq!(fixture.step(), Step::Nothing);
 }
 
-fn request_roll_back(fixture: &mut Fixture, under: &str) {
-    let consent = [
-        ("etcd.taffrail.dev/roll-back-to", "one"),
-        ("etcd.taffrail.dev/accept-data-loss", under),
-    ];
-    let consent = consent.map(|(key, value)| (key.to_owned(), value.to_owned()));
-    fixture.change(|cluster| cluster.metadata.annotations = Some(consent.into()));
+fn request_roll_back(fixture: &mut Fixture) {
+    fixture.observed.rollback = Some(EtcdRollback::for_cluster(
+        "back",
+        &fixture.observed.cluster,
+        "one",
+        None,
+    ));
 }
 
 fn check_pod(phase: &str) -> Pod {
@@ -183,7 +186,7 @@ fn check_pod(phase: &str) -> Pod {
 fn backup_is_checked_before_any_member_stops() {
     let mut fixture = Fixture::of(3, 3);
     fixture.observed.restore_source = Some(Ok(chosen("a")));
-    request_roll_back(&mut fixture, "demo");
+    request_roll_back(&mut fixture);
     assert!(matches!(fixture.step(), Step::CheckBackup(backup) if backup.source() == "a"));
     fixture.observed.backup_check = BackupCheck::Running;
     assert_eq!(fixture.step(), Step::Nothing);
@@ -198,34 +201,46 @@ fn roll_back_requires_confirmation_and_an_existing_backup() {
     let mut fixture = Fixture::of(3, 3);
     fixture.observed.restore_source = Some(Ok(chosen("a")));
     fixture.observed.backup_check = BackupCheck::Passed(check_pod("Succeeded"));
-    request_roll_back(&mut fixture, "another");
     assert_eq!(fixture.step(), Step::Nothing);
-    request_roll_back(&mut fixture, "demo");
+    request_roll_back(&mut fixture);
     assert!(matches!(fixture.step(), Step::RollBack { restore: Some(_), .. }));
     fixture.observed.restore_source = Some(Err(Problem::new("BackupMissing", "there is none")));
     assert_eq!(fixture.step(), Step::Nothing);
 }
 
 #[test]
-fn roll_back_request_is_executed_once() {
-    let mut fixture = Fixture::of(3, 3);
-    fixture.observed.restore_source = Some(Ok(chosen("a")));
-    fixture.observed.backup_check = BackupCheck::Passed(check_pod("Succeeded"));
-    request_roll_back(&mut fixture, "demo");
-    let Step::RollBack { roll_back, .. } = fixture.step() else {
-        panic!("{:?}", fixture.step())
-    };
-    let done = RollBackStatus {
-        phase: RollBackPhase::Done,
-        ..roll_back
-    };
-    fixture.change(|cluster| cluster.status.as_mut().unwrap().roll_back = Some(done));
-    assert_eq!(fixture.step(), Step::Nothing);
-    fixture.change(|cluster| {
-        let annotations = cluster.metadata.annotations.as_mut().unwrap();
-        annotations.insert(taffrail_crds::ROLL_BACK_REQUEST.into(), "once more".into());
-    });
-    assert!(matches!(fixture.step(), Step::RollBack { .. }));
+fn annotations_are_a_request_only_if_confirmed_and_new() {
+    for (to, confirmation, token, is_new) in [
+        ("c", "demo", None, true),
+        ("c", "another", None, false),
+        ("c", "demo/ff", None, false),
+        ("a", "demo", None, false),
+        ("a", "demo/c1", None, true),
+        ("a", "demo", Some("8"), true),
+        ("a", "demo", Some("7"), false),
+        ("c", "demo", Some("7"), true),
+        ("d", "demo/c1", None, false),
+    ] {
+        let mut fixture = Fixture::of(3, 3);
+        fixture.change(|cluster| {
+            let status = cluster.status.as_mut().unwrap();
+            status.cluster_id = Some("c1".into());
+            status.handled_requests = ["a", "b by 7", "d for c1"]
+                .map(|text| format!("roll back to {text}"))
+                .into();
+            let pairs = [
+                (ROLL_BACK_TO, Some(to)),
+                (ACCEPT_DATA_LOSS, Some(confirmation)),
+                (ROLL_BACK_REQUEST, token),
+            ];
+            let pairs = pairs
+                .into_iter()
+                .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())));
+            cluster.metadata.annotations = Some(pairs.collect());
+        });
+        let request = fixture.observed.new_roll_back_request();
+        assert_eq!(request.is_some(), is_new, "{to} {confirmation} {token:?}");
+    }
 }
 
 #[test]
@@ -234,6 +249,7 @@ fn roll_back_stops_all_members_then_removes_them() {
     let under_way = |phase| RollBackStatus {
         phase,
         to: "one".into(),
+        object_uid: None,
         until: None,
         request: None,
         started_at: String::new(),

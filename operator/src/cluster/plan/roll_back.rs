@@ -4,10 +4,11 @@
 //! bootstraps the cluster with the backup's data. The old volumes are never written to.
 
 use kube::ResourceExt;
-use taffrail_crds::{LeavingReason, ROLL_BACK_REQUEST, ROLL_BACK_UNTIL, RestorePhase, RollBackPhase, RollBackStatus};
+use taffrail_crds::{
+    ConditionType, EtcdRollback, LeavingReason, ROLL_BACK_REQUEST, RestoreStatus, RollBackPhase, RollBackStatus,
+};
 
 use super::repair::start_removal;
-use super::restore::is_same;
 use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::backup_check::BackupCheck;
@@ -29,10 +30,9 @@ pub fn advance(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
 
 /// Starts only if the whole backup was read, so that a running cluster is not stopped for one that is damaged or missing.
 fn start(observed: &Observed) -> Option<Plan> {
-    let to = observed.roll_back_to()?;
+    let request = observed.confirmed_rollback()?;
     observed.cluster_id()?;
-    // Such a volume would be lost with the pod, although the old data are to be kept. The member is replaced first.
-    if observed.members.iter().any(ObservedMember::is_losing_its_volume) {
+    if observed.must_save_volumes_first() {
         return None;
     }
     let chosen = observed.restore_source.as_ref()?.as_ref().ok()?;
@@ -52,30 +52,37 @@ fn start(observed: &Observed) -> Option<Plan> {
             return Some(Plan::new(Phase::Running, Step::DeletePod { pod, uid }, why));
         }
         // The cluster runs on in the meantime.
-        BackupCheck::Running | BackupCheck::Failed(_) => return None,
+        BackupCheck::Running | BackupCheck::Failed { .. } => return None,
     }
-    // The operator may have stopped after it had stored the choice.
-    let written = observed
-        .restore_status()
-        .filter(|one| one.phase == RestorePhase::Restoring && is_same(one, chosen));
-    let chosen = written.unwrap_or(chosen);
+    let step = first_step(observed, request, RollBackPhase::Stopping, chosen.clone());
+    let why = format!("rolling the cluster back to {}", request.spec.backup_name);
+    Some(Plan::new(Phase::Restoring, step, why))
+}
+
+/// Returns the step that stores a request and its backup in the cluster's status.
+pub fn first_step(observed: &Observed, request: &EtcdRollback, phase: RollBackPhase, chosen: RestoreStatus) -> Step {
     let roll_back = RollBackStatus {
-        phase: RollBackPhase::Stopping,
-        to: to.to_owned(),
-        until: observed.cluster.annotations().get(ROLL_BACK_UNTIL).cloned(),
-        request: observed.cluster.annotations().get(ROLL_BACK_REQUEST).cloned(),
+        phase,
+        to: request.spec.backup_name.clone(),
+        object_uid: request.uid(),
+        until: request.spec.until.as_ref().map(ToString::to_string),
+        request: request.annotations().get(ROLL_BACK_REQUEST).cloned(),
         started_at: observed.now.to_string(),
-        finished_at: None,
+        finished_at: (phase == RollBackPhase::Done).then(|| observed.now.to_string()),
     };
-    let step = Step::RollBack {
+    Step::RollBack {
         roll_back,
-        restore: Some(Box::new(chosen.clone())),
-    };
-    Some(Plan::new(
-        Phase::Restoring,
-        step,
-        format!("rolling the cluster back to {to}"),
-    ))
+        restore: Some(Box::new(chosen)),
+    }
+}
+
+impl Observed {
+    /// Returns whether a deleted volume claim would disappear with its pod, although the old data are to be kept. Such
+    /// members are replaced before a rollback, unless the quorum for that is lost.
+    pub fn must_save_volumes_first(&self) -> bool {
+        let is_quorum_lost = self.member_list.is_err() && self.cluster.has(ConditionType::QuorumLost);
+        !is_quorum_lost && self.members.iter().any(ObservedMember::is_losing_its_volume)
+    }
 }
 
 fn next(observed: &Observed, desired: &DesiredState, roll_back: &RollBackStatus) -> Plan {
@@ -122,6 +129,16 @@ fn keep_aside(observed: &Observed, desired: &DesiredState, roll_back: &RollBackS
     }
     if let Some(plan) = super::leave::finish(observed, desired) {
         return plan;
+    }
+    // Otherwise a member would be recreated from this volume, with the old data.
+    if let Some(claim) = observed
+        .orphans
+        .iter()
+        .find(|claim| claim.metadata.deletion_timestamp.is_none())
+    {
+        let (claim, reason) = (claim.name_any(), format!("{:?}", LeavingReason::RolledBack));
+        let why = format!("retaining {claim}, whose EtcdMember was deleted");
+        return Plan::new(Phase::Restoring, Step::RetainVolume { claim, reason }, why);
     }
     // Without the stored backup the cluster would be bootstrapped empty.
     match observed.restore_status() {

@@ -72,6 +72,7 @@ pub fn status(observed: &Observed, desired: &DesiredState, plan: &Plan, security
         recovery: before.recovery.clone(),
         restore: before.restore.clone(),
         adoption: observed.adoption.clone(),
+        seen_rollbacks: before.seen_rollbacks.clone(),
         roll_back: before.roll_back.clone(),
         handled_requests: before.handled_requests.clone(),
         proven_spec: proven_spec(observed, desired).or(before.proven_spec.clone()),
