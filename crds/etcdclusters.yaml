@@ -1552,6 +1552,14 @@ spec:
                       whenDeleted: Retain
                     description: 'What happens to volume claims that are no longer used. `Retain`: they are kept. `Delete`: they are deleted.'
                     properties:
+                      afterRepairSeconds:
+                        description: |-
+                          With `whenScaled: Delete`: seconds for which the volume claim of a member that the operator gave up is kept. At
+                          most three are kept. Default: 86400 (24 hours).
+                        format: int32
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
                       whenDeleted:
                         default: Retain
                         description: What happens to the volume claims when the EtcdCluster is deleted.
@@ -2109,6 +2117,32 @@ spec:
                 items:
                   type: string
                 type: array
+              failedRollout:
+                description: A configuration with which a member did not start. No other member is restarted with it.
+                nullable: true
+                properties:
+                  member:
+                    description: The member that tried it. It returns to `provenPod`.
+                    type: string
+                  message:
+                    description: Why it did not start.
+                    type: string
+                  podHash:
+                    description: Hash of the configuration.
+                    type: string
+                  replacesMembers:
+                    default: false
+                    description: The pod could not be scheduled with its volume, so the rollout continues by replacing members.
+                    type: boolean
+                  retry:
+                    description: The value of the annotation `etcd.taffrail.dev/retry-rollout` at the time. Another value starts a new attempt.
+                    nullable: true
+                    type: string
+                required:
+                - member
+                - message
+                - podHash
+                type: object
               handledRequests:
                 description: |-
                   Requests to lose data that were carried out, or that are older than the cluster. They have no effect if they are
@@ -2116,6 +2150,35 @@ spec:
                 items:
                   type: string
                 type: array
+              highWaterMark:
+                description: A state that the cluster has committed. A member that serves an older one has lost data.
+                nullable: true
+                properties:
+                  image:
+                    description: The leader's image and version. Term and index are only compared for the same one.
+                    type: string
+                  index:
+                    description: The leader's applied raft index.
+                    format: int64
+                    type: integer
+                  observedAt:
+                    description: When it was observed (RFC 3339).
+                    type: string
+                  revision:
+                    description: The leader's MVCC revision.
+                    format: int64
+                    type: integer
+                  term:
+                    description: The leader's raft term.
+                    format: int64
+                    type: integer
+                required:
+                - image
+                - index
+                - observedAt
+                - revision
+                - term
+                type: object
               leader:
                 description: Name of the member that leads.
                 nullable: true
@@ -2125,6 +2188,10 @@ spec:
                 items:
                   description: A summary of one member.
                   properties:
+                    dataLoss:
+                      description: The evidence that the member has lost committed data. It is removed from the client Service and replaced.
+                      nullable: true
+                      type: string
                     dbSizeBytes:
                       description: Size of its database.
                       format: int64
@@ -2205,10 +2272,16 @@ spec:
                   QuorumLost, Recovering, Restoring, Adopting, Hibernated, Paused or Invalid.
                 nullable: true
                 type: string
+              provenPod:
+                description: |-
+                  The last pod with which all members were healthy, as JSON. Lost pods are recreated from it until a rollout reaches
+                  them.
+                nullable: true
+                type: string
               provenSpec:
                 description: |-
-                  The last spec with which a member was healthy, as JSON. While a change is refused, waits or has not worked yet,
-                  pods that are lost are created again with it.
+                  The spec of the last complete rollout, as JSON. It shows whether a pending restart is caused by the spec or by
+                  the operator.
                 nullable: true
                 type: string
               ready:

@@ -40,6 +40,8 @@ pub enum ConditionType {
     DefragmentationScheduled,
     /// `spec.paused` is true, so the operator does not change or repair members.
     Paused,
+    /// The safety check refuses a step, because it would endanger the data or the quorum.
+    Vetoed,
 }
 
 impl ConditionType {

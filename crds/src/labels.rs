@@ -11,7 +11,7 @@ pub const CLUSTER: &str = "etcd.taffrail.dev/cluster";
 pub const CLUSTER_UID: &str = "etcd.taffrail.dev/cluster-uid";
 /// Label: name of the EtcdMember that the object belongs to.
 pub const MEMBER: &str = "etcd.taffrail.dev/member";
-/// Label of pods: `voter` or `learner`. Disruption budgets only count voters.
+/// Label of pods: `voter`, `learner`, or `fenced` after a loss of data. Disruption budgets only count voters.
 pub const ROLE: &str = "etcd.taffrail.dev/role";
 /// Annotation of pods: hash of the configuration that the pod was built from. If it differs, the pod must be replaced.
 pub const POD_HASH: &str = "etcd.taffrail.dev/pod-hash";
@@ -42,8 +42,12 @@ pub const ACCEPT_DATA_LOSS: &str = "etcd.taffrail.dev/accept-data-loss";
 pub const HANDLED_REQUESTS: &str = "etcd.taffrail.dev/handled-requests";
 /// Annotation of an EtcdMember: hash of the configuration for which the operator restarted it last.
 pub const RESTARTED_FOR: &str = "etcd.taffrail.dev/restarted-for";
-/// Annotation of a volume claim that is kept for people and never mounted again. The value is the reason.
+/// Annotation of a volume claim that is kept for people and used by no member. The value is the reason.
 pub const KEPT: &str = "etcd.taffrail.dev/kept";
+/// Together with [`KEPT`]: when the retention period began. Without it, the operator does not delete the claim.
+pub const KEPT_SINCE: &str = "etcd.taffrail.dev/kept-since";
+/// Annotation of an EtcdCluster: each new value retries a failed rollout.
+pub const RETRY_ROLLOUT: &str = "etcd.taffrail.dev/retry-rollout";
 /// Label of an EtcdBackup: the EtcdBackupSchedule that created it.
 pub const SCHEDULE: &str = "etcd.taffrail.dev/schedule";
 /// Label of EtcdBackups that a schedule has created: the name of their cluster.

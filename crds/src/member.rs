@@ -100,6 +100,13 @@ pub enum LeavingReason {
     RolledBack,
 }
 
+impl LeavingReason {
+    /// Returns whether the cluster continues without data that the member's volume may hold.
+    pub fn discards_data(self) -> bool {
+        matches!(self, Self::QuorumRecovery | Self::RolledBack)
+    }
+}
+
 /// The observed state of a member.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]

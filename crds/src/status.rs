@@ -81,10 +81,18 @@ pub struct EtcdClusterStatus {
     pub adoption: Option<crate::AdoptionStatus>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll_back: Option<RollBackStatus>,
-    /// The last spec with which a member was healthy, as JSON. While a change is refused, waits or has not worked yet,
-    /// pods that are lost are created again with it.
+    /// The spec of the last complete rollout, as JSON. It shows whether a pending restart is caused by the spec or by
+    /// the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proven_spec: Option<String>,
+    /// The last pod with which all members were healthy, as JSON. Lost pods are recreated from it until a rollout reaches
+    /// them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proven_pod: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_rollout: Option<FailedRollout>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub high_water_mark: Option<HighWaterMark>,
     /// Requests to lose data that were carried out, or that are older than the cluster. They have no effect if they are
     /// applied again with the same confirmation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -137,6 +145,43 @@ pub struct MemberSummary {
     /// Index of its last committed raft log entry when the status last changed for another reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft_index: Option<i64>,
+    /// The evidence that the member has lost committed data. It is removed from the client Service and replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_loss: Option<String>,
+}
+
+/// A state that the cluster has committed. A member that serves an older one has lost data.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct HighWaterMark {
+    /// The leader's raft term.
+    pub term: i64,
+    /// The leader's applied raft index.
+    pub index: i64,
+    /// The leader's MVCC revision.
+    pub revision: i64,
+    /// The leader's image and version. Term and index are only compared for the same one.
+    pub image: String,
+    /// When it was observed (RFC 3339).
+    pub observed_at: String,
+}
+
+/// A configuration with which a member did not start. No other member is restarted with it.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedRollout {
+    /// Hash of the configuration.
+    pub pod_hash: String,
+    /// The member that tried it. It returns to `provenPod`.
+    pub member: String,
+    /// Why it did not start.
+    pub message: String,
+    /// The pod could not be scheduled with its volume, so the rollout continues by replacing members.
+    #[serde(default)]
+    pub replaces_members: bool,
+    /// The value of the annotation `etcd.taffrail.dev/retry-rollout` at the time. Another value starts a new attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry: Option<String>,
 }
 
 /// The progress of a change that restarts members.

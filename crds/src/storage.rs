@@ -37,6 +37,17 @@ pub struct Retention {
     /// What happens to the volume claims when the EtcdCluster is deleted.
     #[serde(default)]
     pub when_deleted: WhenGone,
+    /// With `whenScaled: Delete`: seconds for which the volume claim of a member that the operator gave up is kept. At
+    /// most three are kept. Default: 86400 (24 hours).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub after_repair_seconds: Option<i32>,
+}
+
+impl Retention {
+    pub fn seconds_after_repair(&self) -> i64 {
+        self.after_repair_seconds.map_or(24 * 3600, i64::from)
+    }
 }
 
 /// `Retain`: keep the volume claim. `Delete`: delete it with its member.
@@ -70,6 +81,7 @@ impl Default for Retention {
         Self {
             when_scaled: WhenGone::Delete,
             when_deleted: WhenGone::Retain,
+            after_repair_seconds: None,
         }
     }
 }

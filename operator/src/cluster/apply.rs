@@ -1,19 +1,22 @@
 //! Applies one step. Every step is idempotent: what already exists, or is already deleted, counts as done.
 
+mod pods;
+
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::api::{Api, Patch, PatchParams, PostParams};
+use kube::api::{Api, Patch, PatchParams};
 use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use taffrail_crds::{
-    ACCEPT_DATA_LOSS, CLUSTER, CLUSTER_UID, EtcdCluster, EtcdClusterStatus, EtcdMember, GENERATION, KEPT, RECOVER_FROM,
-    RECOVERY, RESTARTED_FOR, ROLE, RecoveryPhase, RecoveryStatus, RestorePhase, SWITCH,
+    ACCEPT_DATA_LOSS, CLUSTER, CLUSTER_UID, EtcdCluster, EtcdClusterStatus, EtcdMember, GENERATION, KEPT, KEPT_SINCE,
+    RECOVER_FROM, RECOVERY, ROLE, RecoveryPhase, RecoveryStatus, RestorePhase, SWITCH,
 };
 
 use super::desired::DesiredState;
-use super::observe::{Observed, ObservedMember, own_pod};
-use super::plan::{Step, VOTER};
+use super::observe::{Observed, own_pod};
+use super::plan::Step;
+use super::safety::Approved;
 use super::{resources, rollback, status};
 use crate::error::Error;
 use crate::kube::objects::{Managed, create, create_owned, delete};
@@ -44,8 +47,9 @@ pub struct StepExecutor<'a> {
 
 impl StepExecutor<'_> {
     /// Applies the step. After an error it may still have been applied.
-    pub async fn execute(&self, step: &Step) -> Result<StepResult, Error> {
-        match step {
+    pub async fn execute(&self, approved: &Approved) -> Result<StepResult, Error> {
+        let plan = approved.plan();
+        match &plan.step {
             Step::Nothing | Step::Wait(_) => Ok(()),
             Step::CreateMember { serial, seed } => self.create_member(*serial, *seed).await,
             Step::RecreateMember { claim, .. } => self.recreate_member(claim).await,
@@ -80,7 +84,7 @@ impl StepExecutor<'_> {
                 .await
             }
             Step::CreatePod { member } => self.create_pod(member).await,
-            Step::DeletePod { pod, uid } => delete(&self.api::<Pod>(), pod, uid, None).await,
+            Step::DeletePod { pod, uid } => self.delete_pod(pod, uid, plan.is_restart()).await,
             Step::LabelPod { pod, role } => {
                 let labels = json!({"metadata": {"labels": {ROLE: role}}});
                 merge(&self.api::<Pod>(), pod, labels).await
@@ -103,6 +107,15 @@ impl StepExecutor<'_> {
             Step::RemoveMember { id, .. } => return self.remove(*id).await,
             Step::DeleteVolume { claim, uid } => delete(&self.api::<PersistentVolumeClaim>(), claim, uid, None).await,
             Step::RetainVolume { claim, reason } => self.keep_volume(claim, reason).await,
+            Step::RetireVolume { claim, reason } => {
+                let kept =
+                    json!({"metadata": {"annotations": {KEPT: reason, KEPT_SINCE: self.observed.now.to_string()}}});
+                merge(&self.api::<PersistentVolumeClaim>(), claim, kept).await
+            }
+            Step::ReviveVolume { claim, .. } => {
+                let used = json!({"metadata": {"annotations": {KEPT: null, KEPT_SINCE: null}}});
+                merge(&self.api::<PersistentVolumeClaim>(), claim, used).await
+            }
             Step::ExpandVolume { claim, size } => {
                 let spec = json!({"spec": {"resources": {"requests": {"storage": size}}}});
                 merge(&self.api::<PersistentVolumeClaim>(), claim, spec).await
@@ -184,52 +197,6 @@ impl StepExecutor<'_> {
         }
         let kind = "PersistentVolumeClaim";
         Err(Error::Foreign { kind, name })
-    }
-
-    async fn create_pod(&self, member: &str) -> Result<(), Error> {
-        let pod = self.member_pod(member, self.desired.pods_of(self.record(member)?))?;
-        create_owned(&self.api(), "Pod", &pod).await
-    }
-
-    /// Asks the API server whether it would accept the member's next pod, before the present one is deleted.
-    async fn try_pod(&self, member: &str) -> Result<(), Error> {
-        let pod = self.member_pod(member, &self.desired.pods)?;
-        let trial = PostParams {
-            dry_run: true,
-            ..PostParams::default()
-        };
-        match self.api::<Pod>().create(&trial, &pod).await {
-            // The name is taken by the present pod, whose resources count for a quota, too.
-            Err(kube::Error::Api(status)) if status.code == 409 || status.message.contains("exceeded quota") => Ok(()),
-            tried => Ok(tried.map(drop)?),
-        }
-    }
-
-    fn member_pod(&self, member: &str, inputs: &resources::PodInputs) -> Result<Pod, Error> {
-        let mut pod = resources::pod(inputs, self.record(member)?);
-        // A former voter gets the label at once, so that clients find it when it is ready even if the operator cannot
-        // reach it.
-        if self.observed.member(member).is_some_and(ObservedMember::was_voter) {
-            pod.metadata
-                .labels
-                .get_or_insert_default()
-                .insert(ROLE.into(), VOTER.into());
-        }
-        Ok(self.on_platform(pod))
-    }
-
-    /// Notes that a member restarts for the present spec, so that its next pod gets it.
-    pub async fn note_restart(&self, member: &str) -> Result<(), Error> {
-        let Some(found) = self.observed.member(member) else {
-            return Ok(());
-        };
-        self.try_pod(member).await?;
-        let hash = self.desired.pod_hash(&found.record);
-        if found.record.annotations().get(RESTARTED_FOR) == Some(&hash) {
-            return Ok(());
-        }
-        let note = json!({"metadata": {"annotations": {RESTARTED_FOR: hash}}});
-        merge(&self.api::<EtcdMember>(), member, note).await
     }
 
     fn on_platform(&self, mut pod: Pod) -> Pod {
@@ -320,6 +287,10 @@ impl StepExecutor<'_> {
         }
         self.change_status(|status| {
             status.recovery = recovery.cloned();
+            // The survivor's volume may have been restored by hand, which gives the cluster another ID.
+            if let (Some(_), Ok(list)) = (self.observed.forced_survivor(), &self.observed.member_list) {
+                status.cluster_id = Some(format!("{:x}", list.cluster_id));
+            }
             self.observed.remember_recovery(status);
         })
         .await?;

@@ -1,13 +1,13 @@
 //! The desired state: the spec with defaults, and problems that block a rollout.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kube::ResourceExt;
-use taffrail_crds::{EtcdCluster, EtcdClusterSpec, EtcdMember, MEMBER_MINOR_VERSIONS, RESTARTED_FOR, TlsSource};
+use k8s_openapi::api::core::v1::Pod;
+use taffrail_crds::{EtcdCluster, EtcdClusterSpec, EtcdMember, MEMBER_MINOR_VERSIONS, TlsSource};
 
 use super::observe::{Observed, ObservedMember};
 use super::resources::{self, Mounts};
+use super::rollout::Rollout;
 use super::version::{EtcdVersion, skew};
 use crate::names::{ObjectNames, PEER_PORT, Surface};
 use crate::problem::Problem;
@@ -25,10 +25,11 @@ pub struct DesiredState {
     /// Why the spec cannot be used. Then the rest is a substitute.
     pub invalid: Option<Problem>,
     pub pods: resources::PodInputs,
-    /// The same for the last spec with which a member was healthy.
+    pub rollout: Rollout,
+    /// The inputs for `status.provenSpec`, with the operator's present image and defaults.
     proven: Option<resources::PodInputs>,
-    /// By the name of the member. They are compared several times while a step is planned.
-    pod_hashes: BTreeMap<String, String>,
+    /// Hashes of the declared pod, for members with an http and an https peer URL.
+    pod_hashes: [String; 2],
 }
 
 /// Returns the desired state, or a problem if the spec is invalid and the API server should have refused it.
@@ -46,9 +47,11 @@ pub fn desired(observed: &Observed, settings: &OperatorSettings, mounts: Mounts)
         peer_tls: spec.tls.peer.is_on(),
         blocks_roll: skew(observed, version),
         invalid: None,
-        pod_hashes: pod_hashes(observed, &pods),
+        pod_hashes: pod_hashes(&pods),
         pods,
-    })
+        rollout: Rollout::default(),
+    }
+    .with_rollout(observed))
 }
 
 impl DesiredState {
@@ -71,17 +74,17 @@ impl DesiredState {
             peer_tls,
             blocks_roll: Some(problem.clone()),
             invalid: Some(problem.clone()),
-            pod_hashes: pod_hashes(observed, &pods),
+            pod_hashes: pod_hashes(&pods),
             pods,
+            rollout: Rollout::default(),
         }
+        .with_rollout(observed)
     }
 }
 
-fn pod_hashes(observed: &Observed, pods: &resources::PodInputs) -> BTreeMap<String, String> {
-    let records = observed.members.iter().map(|member| &member.record);
-    records
-        .map(|record| (record.name_any(), resources::pod_hash(pods, record)))
-        .collect()
+fn pod_hashes(pods: &resources::PodInputs) -> [String; 2] {
+    let member = |peer_url: &str| resources::member(&pods.cluster, String::new(), 0, false, peer_url.into());
+    ["http://", "https://"].map(|peer_url| resources::pod_hash(pods, &member(peer_url)))
 }
 
 fn proven(observed: &Observed, settings: &OperatorSettings) -> Option<resources::PodInputs> {
@@ -130,30 +133,25 @@ fn image(spec: &EtcdClusterSpec, version: EtcdVersion, settings: &OperatorSettin
 impl DesiredState {
     /// Hash of the configuration from which the member's pod is built.
     pub fn pod_hash(&self, record: &EtcdMember) -> String {
-        let known = self.pod_hashes.get(&record.name_any()).cloned();
-        known.unwrap_or_else(|| resources::pod_hash(&self.pods, record))
+        self.pod_hashes[usize::from(record.spec.peer_url.starts_with("https://"))].clone()
     }
 
-    /// Returns whether a member was healthy with pods like those of the present spec.
-    pub fn is_proven(&self, record: &EtcdMember) -> bool {
+    /// Returns whether a pod with this hash has the declared configuration.
+    pub fn is_declared(&self, hash: &str) -> bool {
+        self.pod_hashes.iter().any(|declared| declared == hash)
+    }
+
+    /// Returns whether no change of the spec since the last complete rollout concerns pods.
+    pub fn has_proven_spec(&self, record: &EtcdMember) -> bool {
         let hash = |proven| resources::pod_hash(proven, record);
         self.proven
             .as_ref()
             .is_some_and(|proven| hash(proven) == self.pod_hash(record))
     }
 
-    /// Returns from what a missing pod is created. A change that is refused, waits or has not worked yet reaches only
-    /// the member that was restarted for it.
-    pub fn pods_of(&self, record: &EtcdMember) -> &resources::PodInputs {
-        let is_restarted = record.annotations().get(RESTARTED_FOR) == Some(&self.pod_hash(record));
-        match &self.proven {
-            Some(proven) if !is_restarted || self.blocks_roll.is_some() => proven,
-            _ => &self.pods,
-        }
-    }
-
-    pub fn has_proven_pods(&self) -> bool {
-        self.proven.is_some()
+    /// The substitute for the proven pod if an earlier release left only the spec and no working member.
+    pub(super) fn pod_of_proven_spec(&self, record: &EtcdMember) -> Option<Pod> {
+        Some(resources::pod(self.proven.as_ref()?, record))
     }
 
     pub fn peer_scheme_prefix(&self) -> &'static str {

@@ -39,7 +39,8 @@ impl Evidence {
         Self {
             answers: member.facts.as_ref().is_ok_and(|facts| facts.leader_id != 0),
             is_ready: member.is_ready(),
-            has_peers: member.id().is_some_and(|id| observed.connected_peers.contains(&id)),
+            has_peers: member.data_loss.is_none()
+                && member.id().is_some_and(|id| observed.connected_peers.contains(&id)),
             runs: pod.is_some_and(pods::container_runs),
             failing_seconds: failing_seconds(observed, member),
             restarts: restarts(member),
@@ -86,7 +87,14 @@ impl ObservedMember {
 /// could have repaired the member then.
 fn failing_seconds(observed: &Observed, member: &ObservedMember) -> i64 {
     let since = member.failing_since().and_then(|since| since.parse::<Timestamp>().ok());
+    // A learner that had to wait for a node gets the whole time to start.
+    let scheduled = member
+        .pod
+        .as_ref()
+        .filter(|_| member.was_learner())
+        .and_then(pods::scheduled_at);
     since.map_or(0, |since| {
+        let since = since.max(scheduled.unwrap_or(since));
         (observed.now.as_second() - since.max(observed.watched_since).as_second()).max(0)
     })
 }

@@ -14,6 +14,8 @@ mod prepare;
 mod reconcile;
 pub mod resources;
 mod rollback;
+mod rollout;
+pub mod safety;
 pub mod space;
 pub mod status;
 mod upkeep;
@@ -22,4 +24,4 @@ pub mod version;
 #[cfg(test)]
 mod space_tests;
 
-pub use reconcile::reconcile;
+pub use reconcile::{Planner, reconcile, reconcile_with};

@@ -1,4 +1,4 @@
-//! Reconciles one EtcdCluster: observe and prepare, plan, update the status, apply one step, repeat.
+//! Reconciles one EtcdCluster: observe and prepare, plan, check safety, update the status, apply one step, repeat.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,15 +10,16 @@ use taffrail_crds::EtcdCluster;
 use super::apply::{StepExecutor, StepResult};
 use super::desired::{DesiredState, desired, mounts};
 use super::events::record_step;
-use super::observe::{self, Observed};
-use super::plan::{self, Plan, Step, plan};
+use super::observe::{self, Observed, ObservedMember};
+use super::plan::{self, Decision, Plan, Step};
 use super::prepare::secure::{self, CachedCertificates};
 use super::prepare::{auth, children};
 use super::status::{self, SecurityState};
-use super::{ownership, rollback, upkeep};
+use super::{ownership, rollback, rollout, upkeep};
 use crate::error::Error;
 use crate::kube::objects;
 use crate::names::{ObjectNames, key_of};
+use crate::problem::Problem;
 use crate::state::context::Context;
 use taffrail_etcd_client::EtcdSession;
 
@@ -28,9 +29,23 @@ const STEPS_MAX: usize = 24;
 const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(5);
 const CONFLICT_PAUSE: Duration = Duration::from_millis(200);
 
+/// Proposes steps, the most urgent first.
+pub type Planner<'a> = &'a (dyn Fn(&Observed, &DesiredState) -> Vec<Plan> + Sync);
+
 /// Brings one cluster closer to its desired state.
 pub async fn reconcile(cluster: Arc<EtcdCluster>, context: Arc<Context>) -> Result<Action, Error> {
+    reconcile_with(cluster, context, &plan::proposals).await
+}
+
+/// Like [`reconcile`], with another planner. The safety check is the same.
+pub async fn reconcile_with(
+    cluster: Arc<EtcdCluster>,
+    context: Arc<Context>,
+    planner: Planner<'_>,
+) -> Result<Action, Error> {
     let mut cached_certificates = None;
+    // Steps that have failed since the last one that succeeded. They do not hold up the others.
+    let mut failed: Vec<Plan> = Vec::new();
     for step_number in 1..=STEPS_MAX {
         let Some(fresh) = read(&context, &cluster).await? else {
             return Ok(Action::await_change());
@@ -41,8 +56,26 @@ pub async fn reconcile(cluster: Arc<EtcdCluster>, context: Arc<Context>) -> Resu
             Err(error) if error.is_conflict() => return Ok(Action::requeue(CONFLICT_PAUSE)),
             Err(error) => return Err(error),
         };
-        let iteration = Iteration::observe(&context, fresh, step_number == 1, &mut cached_certificates).await?;
-        let pause = match iteration.apply_step(&context).await {
+        let (observed, desired, security) =
+            match Iteration::observe(&context, fresh.clone(), step_number == 1, &mut cached_certificates).await {
+                Ok(state) => state,
+                Err(error) if error.is_conflict() => return Ok(Action::requeue(CONFLICT_PAUSE)),
+                Err(error) => return status::write_unknown(&context, &fresh, &error).await.and(Err(error)),
+            };
+        let mut iteration = Iteration::decide(&context, observed, desired, planner, &failed);
+        let outcome = match iteration.write_status(&context, &security).await {
+            // What the status records must be stored before the operator acts on it. Only a lost pod cannot wait.
+            Err(error) if error.is_conflict() || !iteration.recreates_pod() => Err(error),
+            _ => match iteration.apply_step(&context).await {
+                Err(error) if !error.is_conflict() && iteration.decision.has_alternative => {
+                    failed.extend(iteration.decision.next.map(|approved| approved.plan().clone()));
+                    continue;
+                }
+                outcome => outcome,
+            },
+        };
+        failed.clear();
+        let pause = match outcome {
             Ok(Some(pause)) => Ok(pause),
             Ok(None) => continue,
             // Somebody else has changed the object: start again from its new state.
@@ -68,7 +101,7 @@ async fn read(context: &Context, cluster: &EtcdCluster) -> Result<Option<EtcdClu
 struct Iteration {
     observed: Observed,
     desired: DesiredState,
-    plan: Plan,
+    decision: Decision,
 }
 
 impl Iteration {
@@ -77,7 +110,7 @@ impl Iteration {
         cluster: EtcdCluster,
         first: bool,
         cached_certificates: &mut Option<CachedCertificates>,
-    ) -> Result<Self, Error> {
+    ) -> Result<(Observed, DesiredState, SecurityState), Error> {
         let declared = cluster.spec.clone();
         let cluster = Arc::new(context.settings.with_defaults(cluster));
         let names = ObjectNames::of(&cluster, &context.settings.cluster_domain);
@@ -101,63 +134,100 @@ impl Iteration {
         if let Some((name, schedule)) = plan::upgrade_backup(&observed, &desired) {
             observe::upgrade_backup(context, &mut observed, &name, &schedule).await?;
         }
-        let plan = plan_among_others(context, &mut observed, &desired);
-        if !matches!(plan.step, Step::Nothing | Step::Wait(_)) {
-            observed
-                .problems
-                .extend(context.outlets.refusals.of(&key_of(&*observed.cluster)));
-        }
         let security = SecurityState {
             certificates,
             auth_enabled,
         };
-        let new_status = status::status(&observed, &desired, &plan, &security);
-        // The next write needs the new resource version.
-        if let Some(written) = status::write(context, &observed, &new_status).await? {
-            observed.cluster = Arc::new(context.settings.with_defaults(written));
+        Ok((observed, desired, security))
+    }
+
+    /// Chooses the next step within the limits for all clusters, and tells those limits how this cluster is.
+    fn decide(
+        context: &Context,
+        mut observed: Observed,
+        desired: DesiredState,
+        planner: Planner,
+        failed: &[Plan],
+    ) -> Self {
+        let (fleet, key) = (&context.outlets.fleet, key_of(&*observed.cluster));
+        let is_unhealthy =
+            observed.cluster_id().is_some() && observed.members.iter().any(|member| !member.is_healthy());
+        // A member that fails with a new configuration says nothing about the infrastructure.
+        let has_failed = |member: &ObservedMember| !member.is_healthy() && desired.runs_proven_pod(member);
+        fleet.note(
+            &key,
+            desired.replicas > 0 && observed.members.iter().any(has_failed),
+            false,
+        );
+        observed.step_failure = context.outlets.refusals.of(&key);
+        observed.problems.extend(plan::stranded_pods(&observed));
+        let admit = |plan: &Plan| {
+            if plan.step.replaces_failed_member() {
+                fleet.replace(&key, observed.now)
+            } else if plan::disturbs(&observed, &desired, plan) {
+                fleet.disrupt(&key, plan.step.name(), context.settings.clusters_disturbed_max)
+            } else {
+                Ok(())
+            }
+        };
+        let decision = Decision::of(&observed, &desired, planner(&observed, &desired), failed, admit);
+        if decision.shown.step == Step::Nothing && !is_unhealthy {
+            fleet.note(&key, false, true);
         }
-        Ok(Self {
+        if decision.shown.acts() {
+            observed.problems.extend(observed.step_failure.clone());
+        } else {
+            context.outlets.refusals.forget(&key);
+        }
+        Self {
             observed,
             desired,
-            plan,
-        })
+            decision,
+        }
+    }
+
+    async fn write_status(&mut self, context: &Context, security: &SecurityState) -> Result<(), Error> {
+        let members = status::write_members(context, &self.observed).await;
+        self.observed
+            .problems
+            .extend(members.as_ref().err().and_then(step_problem));
+        let new_status = status::status(&self.observed, &self.desired, &self.decision, security);
+        // The next write needs the new resource version.
+        if let Some(written) = status::write(context, &self.observed, &new_status).await? {
+            self.observed.cluster = Arc::new(context.settings.with_defaults(written));
+        }
+        members
+    }
+
+    fn recreates_pod(&self) -> bool {
+        let step = self.decision.next.as_ref().map(|approved| &approved.plan().step);
+        matches!(step, Some(Step::CreatePod { .. })) && self.observed.cluster_id().is_some()
     }
 
     /// Applies the step. Returns when to reconcile again, or None to continue at once.
     async fn apply_step(&self, context: &Context) -> Result<Option<Duration>, Error> {
-        match &self.plan.step {
-            Step::Nothing | Step::Wait(_) => {
-                context.outlets.refusals.forget(&key_of(&*self.observed.cluster));
-                Ok(Some(self.requeue_after(context)))
-            }
-            step => {
-                let executor = StepExecutor {
-                    context,
-                    observed: &self.observed,
-                    desired: &self.desired,
-                };
-                let outcome = match step {
-                    Step::DeletePod { pod, .. } if self.plan.is_restart() => executor.note_restart(pod).await,
-                    _ => Ok(()),
-                };
-                let outcome = match outcome {
-                    Ok(()) => executor.execute(step).await,
-                    Err(error) => Err(error),
-                };
-                context
-                    .outlets
-                    .refusals
-                    .note(key_of(&*self.observed.cluster), outcome.as_ref().err());
-                record_step(context, &self.observed.cluster, &self.plan, outcome.as_ref().err()).await;
-                Ok((outcome? == StepResult::NotYet).then_some(Duration::from_secs(1)))
-            }
+        let Some(approved) = &self.decision.next else {
+            return Ok(Some(self.requeue_after(context)));
+        };
+        let executor = StepExecutor {
+            context,
+            observed: &self.observed,
+            desired: &self.desired,
+        };
+        let outcome = executor.execute(approved).await;
+        if *approved.plan() == self.decision.shown {
+            let problem = outcome.as_ref().err().and_then(step_problem);
+            context.outlets.refusals.set(key_of(&*self.observed.cluster), problem);
         }
+        record_step(context, &self.observed.cluster, approved.plan(), outcome.as_ref().err()).await;
+        Ok((outcome? == StepResult::NotYet).then_some(Duration::from_secs(1)))
     }
 
     fn requeue_after(&self, context: &Context) -> Duration {
-        match &self.plan.step {
+        match &self.decision.shown.step {
             Step::Wait(requeue_after) => *requeue_after,
-            _ => self.idle_interval(context),
+            Step::Nothing => self.idle_interval(context),
+            _ => UNHEALTHY_INTERVAL,
         }
     }
 
@@ -192,6 +262,14 @@ fn desire(context: &Context, observed: &mut Observed) -> DesiredState {
     match desired(observed, &context.settings, mounts.clone()) {
         Ok(desired) => {
             observed.problems.extend(desired.blocks_roll.clone());
+            let failed = desired
+                .rollout
+                .failed
+                .as_ref()
+                .filter(|failed| !failed.replaces_members && desired.replicas > 0);
+            observed
+                .problems
+                .extend(failed.map(|failed| rollout::problem(observed, failed)));
             desired
         }
         Err(problem) => {
@@ -201,21 +279,10 @@ fn desire(context: &Context, observed: &mut Observed) -> DesiredState {
     }
 }
 
-/// Plans the next step. Tells the other clusters how this one is, and takes a place among the disturbed ones if the step
-/// needs it.
-fn plan_among_others(context: &Context, observed: &mut Observed, desired: &DesiredState) -> Plan {
-    let (fleet, key) = (&context.outlets.fleet, key_of(&*observed.cluster));
-    let is_unhealthy = observed.cluster_id().is_some() && observed.members.iter().any(|member| !member.is_healthy());
-    fleet.note(&key, is_unhealthy && desired.replicas > 0, false);
-    observed.fleet_trouble = fleet.why_unhealthy();
-    let plan = plan(observed, desired);
-    if plan.step == Step::Nothing && !is_unhealthy {
-        fleet.note(&key, false, true);
-    }
-    let places = context.settings.clusters_disturbed_max;
-    let place = plan::disturbs(observed, desired, &plan).then(|| fleet.disrupt(&key, plan.step.name(), places));
-    match place {
-        Some(Err(why)) => Plan::blocked(plan.phase, why),
-        _ => plan,
-    }
+/// Returns what the status shows about a failed request until it succeeds. Failures of etcd show in the members' health.
+fn step_problem(error: &Error) -> Option<Problem> {
+    let is_shown = matches!(error, Error::Kubernetes(_)) && !error.is_conflict();
+    error
+        .refusal()
+        .or_else(|| is_shown.then(|| Problem::new("StepFailed", error.to_string())))
 }

@@ -10,6 +10,8 @@ use taffrail_etcd_client::EtcdError;
 
 const DISK_FULL: &str = "no space left on device";
 const LAST_WORDS_CHARS_MAX: usize = 300;
+/// Seconds after the end of its grace period from which a terminating pod is no longer waited for.
+const STRANDED_SECONDS: i64 = 60;
 
 pub fn container(pod: &Pod) -> Option<&ContainerStatus> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
@@ -167,6 +169,23 @@ pub fn ended_at(pod: &Pod) -> Option<jiff::Timestamp> {
 
 pub fn is_terminating(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_some()
+}
+
+/// Returns whether the pod should have terminated long ago, so that its node is presumably lost.
+pub fn is_stranded(pod: &Pod, now: jiff::Timestamp) -> bool {
+    let due = pod.metadata.deletion_timestamp.as_ref();
+    due.is_some_and(|due| now.duration_since(due.0).as_secs() > STRANDED_SECONDS)
+}
+
+/// Returns whether the scheduler rejects the pod with one of these phrases. It has no machine-readable causes.
+pub fn is_unschedulable_for(pod: &Pod, phrases: &[&str]) -> bool {
+    why_unscheduled(pod).is_some_and(|why| phrases.iter().any(|phrase| why.contains(phrase)))
+}
+
+pub fn scheduled_at(pod: &Pod) -> Option<jiff::Timestamp> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let scheduled = conditions.find(|condition| condition.type_ == "PodScheduled" && condition.status == "True")?;
+    Some(scheduled.last_transition_time.as_ref()?.0)
 }
 
 pub fn container_runs(pod: &Pod) -> bool {

@@ -14,7 +14,11 @@ pub struct Refusals(Arc<Mutex<BTreeMap<ClusterKey, Problem>>>);
 impl Refusals {
     /// Records the result of a step. Temporary errors are not stored.
     pub fn note(&self, key: ClusterKey, failed: Option<&Error>) {
-        match failed.and_then(Error::refusal) {
+        self.set(key, failed.and_then(Error::refusal));
+    }
+
+    pub fn set(&self, key: ClusterKey, problem: Option<Problem>) {
+        match problem {
             Some(problem) => drop(self.all().insert(key, problem)),
             None => self.forget(&key),
         }

@@ -60,6 +60,7 @@ fn member(observed: &Observed, serial: i64) -> ObservedMember {
     let ready = json!({"phase": "Running", "podIP": format!("10.0.0.{serial}"),
         "conditions": [{"type": "Ready", "status": "True"}]});
     ObservedMember {
+        data_loss: None,
         record,
         pod: Some(Pod {
             status: serde_json::from_value(ready).unwrap(),

@@ -20,13 +20,16 @@ mod neighbours;
 mod old_requests;
 mod restarts;
 mod restores;
+mod retired_volumes;
 mod rights;
 mod roll_backs;
 mod rollback_requests;
+mod rollouts;
 mod runner;
 mod secrets;
 mod security;
 mod session;
+mod stale_disks;
 mod upkeep;
 
 use futures::FutureExt;

@@ -22,6 +22,9 @@ fn second_operator_restarts_nothing_until_the_first_is_gone() {
                 world.pods_deleted(),
             )
         };
+        // Writes of clients would advance the high-water mark in the status.
+        world.control(|rules| rules.no_writes = true);
+        world.minutes(5).await;
         let writes = world.state().writes;
         let deleted = world.pods_deleted();
         for _ in 0..12 * 12 {

@@ -138,7 +138,9 @@ fn pod_deleted(state: &mut State, key: &Key) {
         .values()
         .filter(|one| one.history == process.history && is_voter(one.member_id));
     let (leaving, staying): (Vec<_>, Vec<_>) = voters.partition(|one| deleted(&one.pod));
-    if rolls_back(state, &history.owner) {
+    // A confirmed recovery also stops members that still have a quorum on reverted disks.
+    let is_fenced = pod["metadata"]["labels"][taffrail_crds::ROLE] == "fenced";
+    if is_fenced || rolls_back(state, &history.owner) {
         return;
     }
     let had_quorum = has_quorum(state, process.history);
@@ -333,8 +335,15 @@ pub fn removing(state: &mut State, history: usize, id: u64, serving: &[u64]) {
         .find(|process| process.history == history && process.member_id == id);
     let pod = process.and_then(|process| state.api.objects.get(&process.pod));
     let is_ending = pod.is_none_or(|pod| !pod["metadata"]["deletionTimestamp"].is_null());
+    // Without a spare node, a complete cluster of at least three may make room for a replacement.
+    let lacks_room = state
+        .api
+        .of_kind("Pod")
+        .any(|(_, pod)| pod["spec"]["nodeName"].is_null() && pod["status"].to_string().contains("anti-affinity"));
+    let makes_room = lacks_room && declared.is_some_and(|declared| serving.len() >= declared.max(3));
     if !is_corrupt
         && !is_ending
+        && !makes_room
         && serving.contains(&id)
         && declared.is_some_and(|declared| serving.len() - 1 < declared)
     {

@@ -4,7 +4,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use serde_json::json;
-use taffrail_e2e_kubernetes::{Cluster, Image, LoadTest, Machine, wait};
+use taffrail_e2e_kubernetes::{Cluster, Image, LoadTest, Machine, is_ready, wait};
 
 /// Returns how often the containers of a member's pod were restarted.
 async fn restarts(cluster: &Cluster, member: &str) -> Option<i32> {
@@ -118,4 +118,48 @@ async fn a_member_with_corrupt_data_is_replaced() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_of_stock_etcd_with_corrupt_data_is_replaced() {
     corrupt_a_follower(Image::Stock).await;
+}
+
+/// The disk comes back empty under the same claim and pod, as after the restart of a node with ephemeral local storage.
+async fn empty_each_disk(image: Image) {
+    let Some(machine) = Machine::or_skip("emptying the disk of a member") else {
+        return;
+    };
+    let test = LoadTest::create(image, json!({"repair": {"replaceAfterSeconds": 30}})).await;
+    let cluster = &test.cluster;
+    for member in cluster.member_names().await {
+        test.during("disk_emptied", async {
+            let folder = machine.data_folder(cluster, &member).await;
+            machine.signal(cluster, &member, "STOP").await;
+            std::fs::remove_dir_all(folder.join("etcd")).expect("the member has data");
+            // A member that joined later may rejoin with a raft snapshot instead of being replaced.
+            let before = restarts(cluster, &member).await;
+            machine.signal(cluster, &member, "KILL").await;
+            wait::until("the member has restarted", async || {
+                (restarts(cluster, &member).await != before).then_some(())
+            })
+            .await;
+            wait::until("the member serves again or is gone", async || {
+                cluster
+                    .pod(&member)
+                    .await
+                    .is_none_or(|pod| is_ready(&pod))
+                    .then_some(())
+            })
+            .await;
+            cluster.wait_until_settled().await;
+        })
+        .await;
+    }
+    test.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_disk_of_each_member_in_turn_loses_no_write() {
+    empty_each_disk(Image::Taffrail).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_disk_of_each_member_of_stock_etcd_in_turn_loses_no_write() {
+    empty_each_disk(Image::Stock).await;
 }

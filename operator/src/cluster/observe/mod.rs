@@ -2,6 +2,7 @@
 
 mod adoption;
 pub mod backup_check;
+mod member_list;
 mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,8 @@ use kube::api::{Api, ListParams};
 use kube::{Resource, ResourceExt};
 use taffrail_crds::{
     AdoptionStatus, CLUSTER, CLUSTER_UID, EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdClusterSpec,
-    EtcdDefragmentation, EtcdMember, KEPT, MEMBER, RecoveryPhase, RestoreStatus, TlsSource,
+    EtcdDefragmentation, EtcdMember, KEPT, MEMBER, RecoveryPhase, RecoveryStatus, RestoreStatus, RollBackPhase,
+    TlsSource,
 };
 
 use crate::error::Error;
@@ -52,9 +54,12 @@ pub struct Observed {
     pub left_records: Vec<EtcdMember>,
     /// The highest serial number on any volume claim for this cluster name, including claims of deleted clusters.
     pub highest_serial_of_volumes: Option<i64>,
-    /// Claims that hold the copy of a survivor's data from before a quorum recovery.
+    /// Claims of removed members, and copies of a survivor's data from before a quorum recovery.
     pub kept: Vec<PersistentVolumeClaim>,
+    /// Only a list that a majority of the recorded voters confirms.
     pub member_list: Result<MemberList, EtcdError>,
+    /// A member serves a member list that lacks most recorded voters.
+    pub has_foreign_list: bool,
     pub alarms: Vec<Alarm>,
     /// IDs of members that other members are connected to. Only queried if a running member does not answer.
     pub connected_peers: BTreeSet<u64>,
@@ -82,8 +87,8 @@ pub struct Observed {
     pub upgrade_backup: Option<EtcdBackup>,
     /// The schedule that says how it is made. Only read while that backup is missing.
     pub upgrade_schedule: Option<EtcdBackupSchedule>,
-    /// Why so many clusters are unhealthy that new members would not help.
-    pub fleet_trouble: Option<String>,
+    /// Why the last step failed.
+    pub step_failure: Option<Problem>,
     /// Names of members that must restart to trust the next CA of a rotation.
     pub needs_restart_for_ca: Vec<String>,
     /// Why no pod can be created: Secrets are missing.
@@ -99,6 +104,8 @@ pub struct ObservedMember {
     pub volume: Option<PersistentVolumeClaim>,
     /// The status that the member reports. An error if its pod does not run.
     pub facts: Result<MemberFacts, EtcdError>,
+    /// The evidence that it has lost committed data. Then its answers are ignored.
+    pub data_loss: Option<String>,
 }
 
 /// The Kubernetes objects of one cluster.
@@ -164,6 +171,7 @@ fn collect_member(
     ObservedMember {
         pod: pods.remove(&name),
         volume: claims.remove(&name),
+        data_loss: None,
         facts: Err(EtcdError::Unreachable("its pod is not running".into())),
         record,
     }
@@ -247,17 +255,9 @@ pub async fn defragmentations(
 
 /// Queries every running member, and through them the member list, the alarms and the cluster version.
 pub async fn query_members(context: &Context, observed: &mut Observed) {
-    let requests = observed.members.iter().map(|member| facts(context, observed, member));
-    let answers = join_all(requests).await;
-    for (member, facts) in observed.members.iter_mut().zip(answers) {
-        member.facts = facts;
-    }
+    member_list::read(context, observed).await;
     observed.connected_peers = connected_peers(context, observed).await;
     let session = observed.session();
-    observed.member_list = match session.endpoints.first() {
-        Some(_) => context.etcd.member_list(&session).await,
-        None => Err(EtcdError::Unreachable("no member answers".into())),
-    };
     if observed.member_list.is_err() {
         return;
     }
@@ -326,6 +326,7 @@ impl Observed {
             highest_serial_of_volumes: objects.highest_serial_of_volumes,
             kept: objects.kept,
             member_list: Err(EtcdError::Unreachable("not queried yet".into())),
+            has_foreign_list: false,
             alarms: Vec::new(),
             connected_peers: BTreeSet::new(),
             data_hashes: BTreeMap::new(),
@@ -340,7 +341,7 @@ impl Observed {
             copy_pod: None,
             upgrade_backup: None,
             upgrade_schedule: None,
-            fleet_trouble: None,
+            step_failure: None,
             needs_restart_for_ca: Vec::new(),
             blocked_pods: None,
             problems: Vec::new(),
@@ -398,6 +399,39 @@ impl Observed {
         self.members.iter().find(|member| member.name() == name)
     }
 
+    /// Returns the members that are not being removed.
+    pub fn staying(&self) -> impl Iterator<Item = &ObservedMember> {
+        self.members.iter().filter(|member| !member.is_leaving())
+    }
+
+    /// Returns the quorum recovery that is in progress.
+    pub fn recovery(&self) -> Option<&RecoveryStatus> {
+        let recovery = self.cluster.status.as_ref()?.recovery.as_ref();
+        recovery.filter(|recovery| recovery.phase != RecoveryPhase::Done)
+    }
+
+    /// Returns the survivor of that recovery once it may run alone.
+    pub fn forced_survivor(&self) -> Option<&str> {
+        let recovery = self.recovery()?;
+        (recovery.phase >= RecoveryPhase::Forcing).then_some(&recovery.survivor)
+    }
+
+    pub fn is_rolling_back(&self) -> bool {
+        let rollback = self
+            .cluster
+            .status
+            .as_ref()
+            .and_then(|status| status.roll_back.as_ref());
+        rollback.is_some_and(|rollback| rollback.phase != RollBackPhase::Done)
+    }
+
+    /// Returns whether an EtcdMember has yet to be recreated from its volume claim.
+    pub fn has_orphans(&self) -> bool {
+        self.orphans
+            .iter()
+            .any(|claim| claim.metadata.deletion_timestamp.is_none())
+    }
+
     pub fn leader(&self) -> Option<&ObservedMember> {
         self.members.iter().find(|member| member.is_leader())
     }
@@ -405,7 +439,10 @@ impl Observed {
     /// Returns whether only the operator is cut off: no member answers it, but the kubelet reports a member as ready,
     /// which takes a quorum.
     pub fn is_cut_off(&self) -> bool {
-        self.member_list.is_err() && self.cluster_id().is_some() && self.members.iter().any(ObservedMember::is_ready)
+        self.member_list.is_err()
+            && !self.has_foreign_list
+            && self.cluster_id().is_some()
+            && self.members.iter().any(ObservedMember::is_ready)
     }
 }
 
@@ -432,7 +469,7 @@ impl ObservedMember {
     }
 
     pub fn is_ready(&self) -> bool {
-        self.running().and_then(pods::ready).is_some()
+        self.running().and_then(pods::ready).is_some() && self.data_loss.is_none()
     }
 
     /// Returns whether the member answers, knows a leader, and has a ready pod.
@@ -463,6 +500,9 @@ impl ObservedMember {
 
     /// Returns a text for users that says why the member is unhealthy.
     pub fn why_unhealthy(&self) -> Option<String> {
+        if let Some(evidence) = &self.data_loss {
+            return Some(format!("it has lost data: {evidence}"));
+        }
         let Some(pod) = &self.pod else {
             return Some("it has no pod".into());
         };

@@ -29,6 +29,20 @@ pub fn upgrade_backup(observed: &Observed, desired: &DesiredState) -> Option<(St
     (!running.contains(&to)).then_some((name, schedule))
 }
 
+/// Returns whether giving a member the declared pod would begin an upgrade that needs a backup.
+pub fn is_due(observed: &Observed, desired: &DesiredState) -> bool {
+    let is_wanted = observed
+        .cluster
+        .spec
+        .updates
+        .as_ref()
+        .is_some_and(|updates| updates.backup_schedule.is_some());
+    let is_upgrade = observed.members.first().is_some_and(|member| {
+        pods::image_and_version(&desired.pod(member, true)) != pods::image_and_version(&desired.pod(member, false))
+    });
+    is_wanted && is_upgrade && !desired.rollout.has_begun
+}
+
 /// Returns a step that creates or awaits the backup, if the plan would start an upgrade.
 pub fn hold_back(observed: &Observed, desired: &DesiredState, plan: &Plan) -> Option<Plan> {
     let changes = matches!(

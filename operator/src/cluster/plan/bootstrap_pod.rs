@@ -5,32 +5,19 @@
 
 use kube::ResourceExt;
 
-use super::quorum::VoterHealth;
-use super::{Phase, Plan, Step, VOTER, transfer_leadership};
+use super::leave::after_transfer;
+use super::{Plan, Step, VOTER};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::evidence::Evidence;
 use crate::cluster::observe::{Observed, ObservedMember};
 use crate::kube::pods;
 
-pub fn replace(observed: &Observed, _: &DesiredState) -> Option<Plan> {
+pub fn replace(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     observed.cluster_id()?;
     let member = observed.members.iter().find(|member| member.can_bootstrap())?;
     let pod = member.pod.as_ref().filter(|pod| !pods::is_terminating(pod))?;
-    if member.is_losing_its_volume() {
+    if member.id().is_none() && Evidence::of(observed, member).is_in_use() {
         return None;
-    }
-    if Evidence::of(observed, member).is_in_use() {
-        member.id()?;
-        let list = observed.member_list.as_ref().ok()?;
-        if !member.awaits_first_restart() && !VoterHealth::of(observed, list).all() {
-            return None;
-        }
-        if let Some(transfer) = transfer_leadership(observed, list, member).filter(|_| member.is_leader()) {
-            return Some(Plan {
-                phase: Phase::Repairing,
-                ..transfer
-            });
-        }
     }
     let step = Step::DeletePod {
         pod: pod.name_any(),
@@ -40,7 +27,8 @@ pub fn replace(observed: &Observed, _: &DesiredState) -> Option<Plan> {
         "restarting {} without --initial-cluster-state=new, so that it cannot bootstrap another cluster",
         member.name()
     );
-    Some(Plan::new(super::join::phase(observed), step, why))
+    let restart = Plan::new(super::join::phase(observed), step, why);
+    Some(after_transfer(observed, desired, member, restart))
 }
 
 impl ObservedMember {

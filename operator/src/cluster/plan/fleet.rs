@@ -5,15 +5,6 @@ use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::Observed;
 
-/// Replaces no member while many clusters are unhealthy.
-pub fn hold_back(observed: &Observed, _: &DesiredState, plan: &Plan) -> Option<Plan> {
-    let why = observed
-        .fleet_trouble
-        .as_ref()
-        .filter(|_| plan.step.replaces_failed_member())?;
-    Some(Plan::blocked(plan.phase, format!("{}; held back: {why}", plan.why)))
-}
-
 /// Returns whether the step counts for the limit on disturbed clusters: it restarts a member, and nobody has asked for it.
 pub fn disturbs(observed: &Observed, desired: &DesiredState, plan: &Plan) -> bool {
     let restarts = matches!(plan.step, Step::DeletePod { .. } | Step::MoveLeader { .. });

@@ -9,7 +9,8 @@ pub fn hibernate(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     if desired.replicas > 0 {
         return None;
     }
-    if let Some(member) = observed.members.iter().find(|member| member.is_losing_its_volume()) {
+    // The safety check would keep only that member running, which is too few to replace it.
+    if let Some(member) = observed.staying().find(|member| member.is_losing_its_volume()) {
         let why = format!(
             "the volume claim of {} is being deleted, so its data would be lost when the member stops. Set \
             spec.replicas back to the previous value until the member has been replaced",
@@ -17,7 +18,13 @@ pub fn hibernate(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
         );
         return Some(Plan::blocked(Phase::Invalid, why));
     }
-    let awake: Vec<&ObservedMember> = observed.members.iter().filter(|member| member.pod.is_some()).collect();
+    let is_awake = |member: &&ObservedMember| {
+        member
+            .pod
+            .as_ref()
+            .is_some_and(|pod| !pods::is_stranded(pod, observed.now))
+    };
+    let awake: Vec<&ObservedMember> = observed.members.iter().filter(is_awake).collect();
     let running = awake
         .iter()
         .filter(|member| member.pod.as_ref().is_some_and(|pod| !pods::is_terminating(pod)));

@@ -2,13 +2,12 @@
 
 use taffrail_crds::LeavingReason;
 
-use super::quorum::VoterHealth;
 use super::repair::start_removal;
-use super::roll::{is_outdated, restart_pod};
+
 use super::scale::must_be_replaced;
 use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
-use crate::cluster::evidence::Evidence;
+
 use crate::cluster::observe::{Observed, ObservedMember};
 use crate::kube::pods;
 use taffrail_etcd_client::{ListedMember, MemberList};
@@ -16,14 +15,35 @@ use taffrail_etcd_client::{ListedMember, MemberList};
 /// Value of the role label by which the client Service selects its members.
 pub const VOTER: &str = "voter";
 
-/// Ensures that every existing member has its volume and its pod.
-pub fn ensure_running(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
-    let staying = || observed.members.iter().filter(|member| !member.is_leaving());
-    staying()
-        .find_map(|member| ensure_volume(observed, member))
-        .or_else(|| staying().find_map(|member| delete_terminated_pod(observed, member)))
-        .or_else(|| staying().find_map(|member| start(observed, desired, member)))
-        .or_else(|| staying().find_map(|member| label(observed, member)))
+/// Value of that label for a member that has lost data.
+const FENCED: &str = "fenced";
+
+/// Ensures that a member has its volume and its pod.
+pub fn ensure_running(observed: &Observed, desired: &DesiredState, member: &ObservedMember) -> Option<Plan> {
+    // Until etcd has removed it, a member may be needed for the quorum that does so.
+    let may_be_needed = observed.member_list.is_err() && member.was_voter();
+    if member
+        .record
+        .spec
+        .leaving
+        .as_ref()
+        .is_some_and(|leaving| leaving.reason.discards_data() || !may_be_needed)
+    {
+        return None;
+    }
+    ensure_volume(observed, member)
+        .or_else(|| delete_terminated_pod(observed, member))
+        .or_else(|| start(observed, desired, member))
+        .or_else(|| label(observed, member))
+}
+
+/// Keeps clients away from a member that has lost data.
+pub fn fence(observed: &Observed, _: &DesiredState, member: &ObservedMember) -> Option<Plan> {
+    let evidence = member.data_loss.as_ref()?;
+    member.pod.as_ref().filter(|pod| pods::role_of(pod) == VOTER)?;
+    let pod = member.name().to_owned();
+    let why = format!("removing {pod} from the client Service, because {evidence}");
+    Some(Plan::new(phase(observed), Step::LabelPod { pod, role: FENCED }, why))
 }
 
 /// Creates the volume before etcd learns of the member, and stores the volume's UID before there are data on it.
@@ -125,13 +145,13 @@ pub fn add_member(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     let member_list = observed.member_list.as_ref().ok()?;
     let staying = || observed.members.iter().filter(|member| !member.is_leaving());
     staying()
-        .find_map(|member| record_member_id(observed, member_list, member))
-        .or_else(|| staying().find_map(|member| promote(observed, desired, member_list, member)))
+        .find_map(|member| promote(observed, member_list, member))
         .or_else(|| staying().find_map(|member| add_learner(observed, desired, member_list, member)))
 }
 
 /// Stores etcd's ID of a listed member, whoever added it to the list.
-fn record_member_id(observed: &Observed, member_list: &MemberList, member: &ObservedMember) -> Option<Plan> {
+pub fn record_member_id(observed: &Observed, _: &DesiredState, member: &ObservedMember) -> Option<Plan> {
+    let member_list = observed.member_list.as_ref().ok()?;
     let listed = member_list.find(&member.record.spec.peer_url)?;
     if member.id() == Some(listed.id) {
         return None;
@@ -162,17 +182,17 @@ fn initial_cluster(observed: &Observed, member_list: &MemberList) -> String {
     member_list.members.iter().map(named).collect::<Vec<_>>().join(",")
 }
 
-fn promote(
-    observed: &Observed,
-    desired: &DesiredState,
-    member_list: &MemberList,
-    member: &ObservedMember,
-) -> Option<Plan> {
+fn promote(observed: &Observed, member_list: &MemberList, member: &ObservedMember) -> Option<Plan> {
     let listed = member_list
         .find(&member.record.spec.peer_url)
         .filter(|one| one.is_learner)?;
     if member.facts.is_err() {
-        return await_learner(observed, desired, member);
+        let why = format!(
+            "waiting for the learner {} to start: {}",
+            member.name(),
+            member.why_unhealthy()?
+        );
+        return Some(Plan::wait(Phase::Scaling, why));
     }
     // A learner is not ready, so the Service does not send clients to it yet.
     if let Some(plan) = label_voter(observed, member) {
@@ -189,29 +209,8 @@ fn promote(
     ))
 }
 
-/// Waits for a learner to start. Returns None where something else can help: a restart with the current spec, or a rule
-/// that runs after this one.
-fn await_learner(observed: &Observed, desired: &DesiredState, member: &ObservedMember) -> Option<Plan> {
-    let can_be_restarted_now = is_outdated(desired, member) && Evidence::of(observed, member).can_be_restarted();
-    if can_be_restarted_now && desired.blocks_roll.is_none() && !member.pod.as_ref().is_some_and(pods::is_terminating) {
-        return restart_pod(member, "it does not start, and the new spec may fix that");
-    }
-    let evidence = Evidence::of(observed, member);
-    let timeout = i64::from(observed.cluster.spec.repair.replace_after_seconds);
-    let away = evidence.has_failed_for(timeout, true);
-    let unwanted = has_too_many(observed, desired);
-    if evidence.keeps_crashing() || away || unwanted || !member.has_its_data() || member.wants_replacement() {
-        return None;
-    }
-    let why = member.why_unhealthy().unwrap_or_default();
-    Some(Plan::wait(
-        Phase::Scaling,
-        format!("waiting for the learner {} to start: {why}", member.name()),
-    ))
-}
-
-fn has_too_many(observed: &Observed, desired: &DesiredState) -> bool {
-    observed.members.len() > desired.replicas && !observed.members.iter().any(|one| must_be_replaced(desired, one))
+pub fn has_too_many(observed: &Observed, desired: &DesiredState) -> bool {
+    observed.staying().count() > desired.replicas && !observed.staying().any(|one| must_be_replaced(desired, one))
 }
 
 fn add_learner(
@@ -237,14 +236,7 @@ fn add_learner(
             format!("waiting for the learner {:x} to be promoted", learner.id),
         ));
     }
-    let health = VoterHealth::of(observed, member_list);
-    if health.healthy < super::quorum::quorum(health.voters + 1).min(health.voters) {
-        let why = format!(
-            "only {} of {} voters are healthy, too few to add a member",
-            health.healthy, health.voters
-        );
-        return Some(Plan::wait(Phase::Scaling, why));
-    }
+    member.record.spec.volume_uid.as_ref()?;
     let step = Step::AddLearner {
         member: member.name().to_owned(),
     };

@@ -1,50 +1,41 @@
 //! Removes a member: transfers leadership, removes it from etcd's member list, then deletes its pod, volume and
 //! EtcdMember.
 
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 use taffrail_crds::{Leaving, LeavingReason, WhenGone};
 
-use super::quorum::{Fitness, VoterHealth};
-use super::{Phase, Plan, Step, join};
+use super::quorum::Fitness;
+use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::{Observed, ObservedMember};
+use crate::cluster::safety;
 use crate::kube::pods;
-use taffrail_etcd_client::MemberList;
+use taffrail_etcd_client::{ListedMember, MemberList};
 
-/// Seconds after the end of its grace period from which a terminating pod is no longer waited for.
-const OVERDUE_SECONDS: i64 = 60;
 /// Seconds that a member must have been connected before etcd counts on it in a change of the member list.
 const SETTLE_SECONDS: i64 = 5;
 
-/// Finishes a removal that has begun before anything else changes.
+/// Continues the first removal that has begun.
 pub fn finish(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
-    let member = observed.members.iter().find(|member| member.is_leaving())?;
-    let leaving = member.record.spec.leaving.as_ref()?;
-    if must_keep_volume(leaving) || was_never_listed(observed, member) {
-        return Some(clear(observed, member, leaving));
-    }
-    let Ok(member_list) = &observed.member_list else {
-        // Without a quorum the member stays in the list. The rules that restore the quorum come first.
-        return None;
-    };
-    let listed = member_list.find(&member.record.spec.peer_url).map(|one| one.id);
-    let Some(id) = listed else {
-        return Some(clear(observed, member, leaving));
-    };
-    let plan = remove_from_list(observed, member_list, member, id, leaving);
-    match plan.step {
-        // The members that it waits for may need a pod.
-        Step::Wait(_) => join::ensure_running(observed, desired).or(Some(plan)),
-        _ => Some(plan),
-    }
+    observed
+        .members
+        .iter()
+        .find_map(|member| advance(observed, desired, member))
 }
 
-/// Returns whether the volume must be kept whatever the retention policy says, because it may hold the only copy of
-/// some data. These members also have no entry in a member list to remove.
-fn must_keep_volume(leaving: &Leaving) -> bool {
-    matches!(
-        leaving.reason,
-        LeavingReason::QuorumRecovery | LeavingReason::RolledBack
+/// Continues the removal of a member, if it has begun.
+pub fn advance(observed: &Observed, desired: &DesiredState, member: &ObservedMember) -> Option<Plan> {
+    let leaving = member.record.spec.leaving.as_ref()?;
+    if leaving.reason.discards_data() || was_never_listed(observed, member) {
+        return Some(clear(observed, desired, member, leaving));
+    }
+    // Without a quorum the member stays in the list.
+    Some(
+        match observed.member_list.as_ref().ok()?.find(&member.record.spec.peer_url) {
+            Some(listed) => remove_from_list(observed, desired, member, listed, leaving),
+            None => clear(observed, desired, member, leaving),
+        },
     )
 }
 
@@ -55,57 +46,55 @@ fn was_never_listed(observed: &Observed, member: &ObservedMember) -> bool {
 
 fn remove_from_list(
     observed: &Observed,
-    member_list: &MemberList,
+    desired: &DesiredState,
     member: &ObservedMember,
-    id: u64,
+    listed: &ListedMember,
     leaving: &Leaving,
 ) -> Plan {
-    let is_voter = member_list.members.iter().any(|one| one.id == id && !one.is_learner);
-    if is_voter && let Some(plan) = keep_while_needed(observed, member, leaving) {
-        return plan;
-    }
-    if member.is_leader()
-        && let Some(plan) = transfer_leadership(observed, member_list, member)
-    {
-        return plan;
-    }
-    let health = VoterHealth::of(observed, member_list);
-    if is_voter && !health.survives_removal(member.is_healthy()) {
-        let why = format!(
-            "{} cannot be removed until more of the other members are healthy",
-            member.name()
-        );
-        return Plan::wait(phase(leaving), why);
-    }
+    let name = member.name();
     let step = Step::RemoveMember {
-        id,
-        member: member.name().to_owned(),
+        id: listed.id,
+        member: name.into(),
     };
-    Plan::new(
+    let removal = Plan::new(
         phase(leaving),
         step,
-        format!("removing {} from the member list: {}", member.name(), leaving.message),
-    )
+        format!("removing {name} from the member list: {}", leaving.message),
+    );
+    if listed.is_learner || member.fitness() == Fitness::Down {
+        return removal;
+    }
+    // The member has recovered, or another one has failed since the decision. The rules decide again.
+    if let Err(veto) = safety::check(observed, desired, &removal) {
+        let why = format!(
+            "keeping {name} for now, because its removal is unsafe: {}",
+            veto.message
+        );
+        return Plan::new(phase(leaving), Step::CancelMemberRemoval { member: name.into() }, why);
+    }
+    await_connections(observed, name, leaving).unwrap_or_else(|| after_transfer(observed, desired, member, removal))
 }
 
-/// Delays the removal of a working voter, for a scale-in or a replacement, while another member has only just become
-/// ready. Cancels it if another member has failed since the decision, so that the rules decide again.
-fn keep_while_needed(observed: &Observed, member: &ObservedMember, leaving: &Leaving) -> Option<Plan> {
-    if member.fitness() == Fitness::Down || !matches!(leaving.reason, LeavingReason::ScaleIn | LeavingReason::Replaced)
-    {
-        return None;
+/// Returns a leadership transfer if the plan is about to stop or remove the leader, otherwise the plan.
+pub fn after_transfer(observed: &Observed, desired: &DesiredState, member: &ObservedMember, plan: Plan) -> Plan {
+    let is_due = member.is_leader() && safety::check(observed, desired, &plan).is_ok();
+    let list = observed.member_list.as_ref().ok().filter(|_| is_due);
+    match list.and_then(|list| transfer_leadership(observed, list, member)) {
+        Some(transfer) => Plan {
+            phase: plan.phase,
+            ..transfer
+        },
+        None => plan,
     }
-    let name = member.name();
-    let staying = || observed.members.iter().filter(|other| !other.is_leaving());
-    if let Some(other) = staying().find(|other| other.fitness() < member.fitness()) {
-        let (other, why) = (other.name(), other.why_unhealthy().unwrap_or_default());
-        let step = Step::CancelMemberRemoval { member: name.into() };
-        let why = format!("keeping {name} for now, because {other} has become unhealthy: {why}");
-        return Some(Plan::new(phase(leaving), step, why));
-    }
+}
+
+/// Delays the removal of a working voter while another member has only just become ready.
+fn await_connections(observed: &Observed, name: &str, leaving: &Leaving) -> Option<Plan> {
     // The time comes from the node's clock. One that is far ahead must not hold the removal up.
     let is_recent = |since: jiff::Timestamp| observed.now.duration_since(since).as_secs().abs() < SETTLE_SECONDS;
-    let fresh = staying().find(|other| other.running().and_then(pods::ready_since).is_some_and(is_recent))?;
+    let fresh = observed
+        .staying()
+        .find(|other| other.running().and_then(pods::ready_since).is_some_and(is_recent))?;
     let why = format!(
         "{name} is removed once {} has been ready for {SETTLE_SECONDS} s",
         fresh.name()
@@ -129,7 +118,7 @@ pub fn transfer_leadership(observed: &Observed, member_list: &MemberList, leader
 }
 
 /// Deletes the pod, the volume and the EtcdMember of a member that is no longer in the member list.
-fn clear(observed: &Observed, member: &ObservedMember, leaving: &Leaving) -> Plan {
+fn clear(observed: &Observed, desired: &DesiredState, member: &ObservedMember, leaving: &Leaving) -> Plan {
     let name = member.name().to_owned();
     if let Some(pod) = member.pod.as_ref().filter(|pod| !pods::is_terminating(pod)) {
         let uid = pod.uid().unwrap_or_default();
@@ -139,7 +128,12 @@ fn clear(observed: &Observed, member: &ObservedMember, leaving: &Leaving) -> Pla
             format!("{} was removed from the cluster; deleting its pod", member.name()),
         );
     }
-    if member.pod.is_some() && leaving.reason != LeavingReason::Lost && !is_overdue(observed, member) {
+    if leaving.reason != LeavingReason::Lost
+        && member
+            .pod
+            .as_ref()
+            .is_some_and(|pod| !pods::is_stranded(pod, observed.now))
+    {
         return Plan::wait(
             phase(leaving),
             format!("waiting for the pod of {} to terminate", member.name()),
@@ -150,11 +144,7 @@ fn clear(observed: &Observed, member: &ObservedMember, leaving: &Leaving) -> Pla
         .as_ref()
         .filter(|claim| claim.metadata.deletion_timestamp.is_none())
     {
-        return Plan::new(
-            phase(leaving),
-            release_volume(observed, claim, leaving),
-            format!("{} was removed from the cluster; releasing its volume", member.name()),
-        );
+        return release_volume(observed, desired, member, claim, leaving);
     }
     Plan::new(
         phase(leaving),
@@ -166,40 +156,47 @@ fn clear(observed: &Observed, member: &ObservedMember, leaving: &Leaving) -> Pla
     )
 }
 
-/// Returns whether the node should have stopped the pod long ago and is therefore presumably down. Kubernetes keeps the
-/// volume until the pod is gone.
-fn is_overdue(observed: &Observed, member: &ObservedMember) -> bool {
-    let deleted = member
-        .pod
-        .as_ref()
-        .and_then(|pod| pod.metadata.deletion_timestamp.as_ref());
-    deleted.is_some_and(|at| observed.now.as_second() > at.0.as_second() + OVERDUE_SECONDS)
-}
-
+/// Deletes the volume at once only if a person asked for the removal and the cluster is complete without it, or if the
+/// member was never a voter.
 fn release_volume(
     observed: &Observed,
-    claim: &k8s_openapi::api::core::v1::PersistentVolumeClaim,
+    desired: &DesiredState,
+    member: &ObservedMember,
+    volume: &PersistentVolumeClaim,
     leaving: &Leaving,
-) -> Step {
-    let retention = observed.cluster.spec.storage.retention.when_scaled;
-    let delete = retention == WhenGone::Delete && !must_keep_volume(leaving);
-    if delete {
-        Step::DeleteVolume {
-            claim: claim.name_any(),
-            uid: claim.uid().unwrap_or_default(),
-        }
-    } else {
-        Step::RetainVolume {
-            claim: claim.name_any(),
-            reason: format!("{:?}", leaving.reason),
-        }
+) -> Plan {
+    let retention = &observed.cluster.spec.storage.retention;
+    let (claim, reason) = (volume.name_any(), format!("{:?}", leaving.reason));
+    let plan = |step: Step, what: &str| {
+        Plan::new(
+            phase(leaving),
+            step,
+            format!("{} was removed from the cluster; {what}", member.name()),
+        )
+    };
+    if retention.when_scaled == WhenGone::Retain || leaving.reason.discards_data() {
+        return plan(Step::RetainVolume { claim, reason }, "keeping its volume claim");
     }
+    let is_requested = matches!(leaving.reason, LeavingReason::ScaleIn | LeavingReason::Replaced)
+        && observed.staying().filter(|other| other.is_healthy()).count() >= desired.replicas;
+    let seconds = retention.seconds_after_repair();
+    let step = Step::DeleteVolume {
+        claim: claim.clone(),
+        uid: volume.uid().unwrap_or_default(),
+    };
+    let deletion = plan(step, "deleting its volume claim");
+    if (is_requested || !member.was_voter() || seconds == 0) && safety::check(observed, desired, &deletion).is_ok() {
+        return deletion;
+    }
+    plan(
+        Step::RetireVolume { claim, reason },
+        &format!("keeping its volume claim for {seconds} s"),
+    )
 }
 
 fn phase(leaving: &Leaving) -> Phase {
     match leaving.reason {
-        LeavingReason::ScaleIn => Phase::Scaling,
-        LeavingReason::Replaced => Phase::Updating,
+        LeavingReason::ScaleIn | LeavingReason::Replaced => Phase::Scaling,
         LeavingReason::QuorumRecovery => Phase::Recovering,
         LeavingReason::RolledBack => Phase::Restoring,
         _ => Phase::Repairing,

@@ -38,13 +38,6 @@ impl VoterHealth {
         self.healthy == self.voters
     }
 
-    /// Returns whether the remaining healthy voters form a quorum after one voter is removed from the list.
-    pub fn survives_removal(self, victim_is_healthy: bool) -> bool {
-        let voters = self.voters.saturating_sub(1);
-        let healthy = self.healthy - usize::from(victim_is_healthy && self.healthy > 0);
-        voters > 0 && healthy >= quorum(voters)
-    }
-
     /// Returns whether a quorum is left while one member restarts. A cluster with one or two voters has no quorum
     /// during any restart, so it only requires that all are healthy and accepts the interruption.
     pub fn survives_restart(self, victim_is_healthy: bool) -> bool {
@@ -109,7 +102,7 @@ impl ObservedMember {
 
     /// Returns whether the member's data are gone or unreadable.
     pub fn has_lost_its_data(&self, observed: &Observed) -> bool {
-        !self.has_its_data() || Evidence::of(observed, self).keeps_crashing()
+        !self.has_its_data() || self.data_loss.is_some() || Evidence::of(observed, self).keeps_crashing()
     }
 
     /// Returns whether etcd has ever had the member in its list. An EtcdMember that was recreated from a volume has no

@@ -8,24 +8,42 @@ use taffrail_crds::{
 
 use super::quorum::quorum;
 use super::repair::start_removal;
-use super::{Phase, Plan, Step};
+use super::{Phase, Plan, Step, recoverable_volumes, unhealthy_pod};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::{Observed, ObservedMember};
+use crate::cluster::resources::FORCE_NEW_CLUSTER;
 use crate::kube::pods;
 use crate::work::copy::{is_complete, kept_name};
 use crate::work::result;
 
 /// Starts a recovery if one is due, or continues one in progress.
 pub fn advance(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
-    let under_way = observed
-        .cluster
-        .status
-        .as_ref()
-        .and_then(|status| status.recovery.as_ref());
-    match under_way.filter(|recovery| recovery.phase != RecoveryPhase::Done) {
+    if let Some(plan) = revive(observed, desired) {
+        return Some(plan);
+    }
+    match observed.recovery() {
         Some(recovery) => Some(next(observed, desired, recovery)),
         None => start(observed, desired),
     }
+}
+
+/// Brings back the EtcdMember of a survivor that has only its volume, for example because it was removed earlier.
+fn revive(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
+    if observed.recovery().is_some() && observed.has_orphans() {
+        return super::begin::recreate_member(observed, desired);
+    }
+    let may_recover = observed.cluster.has(ConditionType::QuorumLost)
+        && observed.cluster.spec.quorum_recovery != QuorumRecovery::Disabled;
+    let survivor = observed
+        .recover_from()
+        .filter(|_| may_recover && observed.member_list.is_err())?;
+    let (member, claim) = recoverable_volumes(observed).find(|(member, _)| *member == survivor)?;
+    let why = format!("recovering the quorum from the kept volume of {member}");
+    let step = Step::ReviveVolume {
+        claim: claim.name_any(),
+        member: member.into(),
+    };
+    Some(Plan::new(Phase::Recovering, step, why))
 }
 
 fn start(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
@@ -70,10 +88,10 @@ fn start_with(observed: &Observed, survivor: &ObservedMember) -> Plan {
     Plan::new(Phase::Recovering, Step::RecoverQuorum(Some(recovery)), why)
 }
 
-/// Cancels the recovery or changes the survivor on request. Possible until the survivor is modified.
+/// Cancels the recovery until the survivor is modified, or changes the survivor while it does not serve.
 fn cancelled_or_changed(observed: &Observed, recovery: &RecoveryStatus) -> Option<Plan> {
     let request = observed.cluster.annotations().get(RECOVERY).map(String::as_str);
-    if request == Some("cancel") {
+    if request == Some("cancel") && recovery.phase < RecoveryPhase::Forcing {
         let why = "the recovery was cancelled; all members start again unchanged";
         return Some(Plan::new(Phase::Recovering, Step::RecoverQuorum(None), why));
     }
@@ -84,13 +102,7 @@ fn cancelled_or_changed(observed: &Observed, recovery: &RecoveryStatus) -> Optio
 /// Returns the survivor that a person chose, if that person also confirmed the data loss with the cluster's name. A
 /// recovery can only be requested after the operator has reported the quorum as lost.
 fn requested_survivor(observed: &Observed) -> Option<&ObservedMember> {
-    let under_way = observed
-        .cluster
-        .status
-        .as_ref()
-        .and_then(|status| status.recovery.as_ref());
-    let under_way = under_way.is_some_and(|recovery| recovery.phase != RecoveryPhase::Done);
-    if !observed.cluster.has(ConditionType::QuorumLost) && !under_way {
+    if !observed.cluster.has(ConditionType::QuorumLost) && observed.recovery().is_none() {
         return None;
     }
     let member = observed.member(observed.recover_from()?)?;
@@ -129,7 +141,7 @@ fn last_entry(observed: &Observed, member: &ObservedMember) -> (u64, u64, std::c
 }
 
 fn next(observed: &Observed, desired: &DesiredState, recovery: &RecoveryStatus) -> Plan {
-    if recovery.phase < RecoveryPhase::Forcing
+    if (recovery.phase < RecoveryPhase::Forcing || observed.member_list.is_err())
         && let Some(plan) = cancelled_or_changed(observed, recovery)
     {
         return plan;
@@ -141,6 +153,16 @@ fn next(observed: &Observed, desired: &DesiredState, recovery: &RecoveryStatus) 
         );
         return Plan::blocked(Phase::Recovering, why);
     };
+    if survivor.is_leaving() {
+        let step = Step::CancelMemberRemoval {
+            member: recovery.survivor.clone(),
+        };
+        return Plan::new(
+            Phase::Recovering,
+            step,
+            format!("keeping the survivor {}", recovery.survivor),
+        );
+    }
     match recovery.phase {
         RecoveryPhase::Stopping => stop(observed, recovery),
         RecoveryPhase::KeepingAside => keep_aside(observed, survivor, recovery),
@@ -237,11 +259,16 @@ fn force(observed: &Observed, desired: &DesiredState, survivor: &ObservedMember,
             observed.now,
             "the survivor serves as a cluster of one",
         ),
-        false => Plan::wait(
-            Phase::Recovering,
-            format!("{name}: {}", survivor.why_unhealthy().unwrap_or_default()),
-        ),
+        false => await_survivor(observed, desired, survivor),
     }
+}
+
+fn await_survivor(observed: &Observed, desired: &DesiredState, survivor: &ObservedMember) -> Plan {
+    let why = format!("{}: {}", survivor.name(), survivor.why_unhealthy().unwrap_or_default());
+    super::join::ensure_running(observed, desired, survivor)
+        .or_else(|| unhealthy_pod::fall_back(observed, desired, survivor))
+        .or_else(|| unhealthy_pod::try_declared(observed, desired, survivor))
+        .unwrap_or_else(|| Plan::wait(Phase::Recovering, why))
 }
 
 fn start_survivor(observed: &Observed, _: &DesiredState, survivor: &ObservedMember) -> Plan {
@@ -266,10 +293,19 @@ fn restart(observed: &Observed, desired: &DesiredState, survivor: &ObservedMembe
             "removing --force-new-cluster from the survivor",
         );
     }
+    // A member that was leaving for another reason may have newer data than the survivor, too.
+    let is_abandoned = |member: &ObservedMember| {
+        member
+            .record
+            .spec
+            .leaving
+            .as_ref()
+            .is_some_and(|leaving| leaving.reason.discards_data())
+    };
     if let Some(other) = observed
         .members
         .iter()
-        .find(|one| one.name() != survivor.name() && !one.is_leaving())
+        .find(|member| member.name() != survivor.name() && !is_abandoned(member))
     {
         let message = format!("the quorum was recovered from {}", recovery.survivor);
         return start_removal(Phase::Recovering, other, LeavingReason::QuorumRecovery, &message);
@@ -277,7 +313,11 @@ fn restart(observed: &Observed, desired: &DesiredState, survivor: &ObservedMembe
     if let Some(plan) = super::leave::finish(observed, desired) {
         return plan;
     }
-    if super::is_outdated(desired, survivor) && !survivor.pod.as_ref().is_some_and(pods::is_terminating) {
+    if survivor
+        .pod
+        .as_ref()
+        .is_some_and(|pod| pods::has_flag(pod, FORCE_NEW_CLUSTER) && !pods::is_terminating(pod))
+    {
         let uid = survivor.pod.as_ref().and_then(|pod| pod.uid()).unwrap_or_default();
         return Plan::new(
             Phase::Recovering,
@@ -290,10 +330,7 @@ fn restart(observed: &Observed, desired: &DesiredState, survivor: &ObservedMembe
     }
     match survivor.is_healthy() {
         true => next_phase(recovery, RecoveryPhase::Done, observed.now, "the quorum is recovered"),
-        false => Plan::wait(
-            Phase::Recovering,
-            format!("{name}: {}", survivor.why_unhealthy().unwrap_or_default()),
-        ),
+        false => await_survivor(observed, desired, survivor),
     }
 }
 

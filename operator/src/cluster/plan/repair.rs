@@ -3,9 +3,9 @@
 use kube::ResourceExt;
 use taffrail_crds::{Leaving, LeavingReason, REPLACE};
 
-use super::quorum::{VoterHealth, quorum};
-use super::roll::is_outdated;
-use super::{Phase, Plan, Step};
+use super::quorum::quorum;
+use super::unhealthy_pod::runs_elsewhere;
+use super::{Phase, Plan, Step, must_be_replaced, waits_for_room};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::evidence::Evidence;
 use crate::cluster::observe::{Observed, ObservedMember};
@@ -33,13 +33,14 @@ pub fn corrupt_alarms(observed: &Observed, _: &DesiredState) -> Option<Plan> {
     }
     let member = observed.by_id(alarm.member_id)?;
     let message = "etcd found that its data differ from the other members'";
-    remove_if_safe(observed, member_list, member, LeavingReason::Corrupt, message).or_else(|| {
-        let why = format!(
-            "{} is corrupt, but cannot be replaced until more of the other members are healthy",
-            member.name()
-        );
-        Some(Plan::blocked(Phase::Repairing, why))
-    })
+    Some(remove_corrupt(member, message))
+}
+
+fn remove_corrupt(member: &ObservedMember, message: &str) -> Plan {
+    if member.is_leaving() {
+        return Plan::wait(Phase::Repairing, format!("removing {}: {message}", member.name()));
+    }
+    start_removal(Phase::Repairing, member, LeavingReason::Corrupt, message)
 }
 
 /// Handles an alarm that does not name the corrupt member: the data of the majority are right, or a person decides.
@@ -48,15 +49,7 @@ fn unattributed(observed: &Observed, member_list: &MemberList, alarm: Alarm) -> 
     let members_with_other_data = || members_with_other_data(observed, member_list);
     let wrong = marked.or_else(|| observed.by_id(*members_with_other_data()?.first()?));
     if let Some(wrong) = wrong {
-        let message = "its data differ from the other members'";
-        let why = || {
-            format!(
-                "{} is corrupt, but cannot be replaced until more of the other members are healthy",
-                wrong.name()
-            )
-        };
-        return remove_if_safe(observed, member_list, wrong, LeavingReason::Corrupt, message)
-            .unwrap_or_else(|| Plan::blocked(Phase::Repairing, why()));
+        return remove_corrupt(wrong, "its data differ from the other members'");
     }
     if members_with_other_data().is_some() {
         let why = "clearing the corruption alarm, because all members have the same data again";
@@ -84,14 +77,11 @@ fn members_with_other_data(observed: &Observed, member_list: &MemberList) -> Opt
     comparable.then(|| wrong.collect())
 }
 
-/// Replaces failed members, one at a time, and only if a quorum is left without them.
-pub fn replace_failed(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
-    let member_list = observed.member_list.as_ref().ok()?;
-    let staying = || observed.members.iter().filter(|member| !member.is_leaving());
-    staying().find_map(|member| {
-        let (reason, message) = why_replace(observed, desired, member_list, member)?;
-        remove_if_safe(observed, member_list, member, reason, &message)
-    })
+/// Replaces a member that has failed.
+pub fn replace_failed(observed: &Observed, desired: &DesiredState, member: &ObservedMember) -> Option<Plan> {
+    let member_list = observed.member_list.as_ref().ok().filter(|_| !member.is_leaving())?;
+    let (reason, message) = why_replace(observed, desired, member_list, member)?;
+    Some(start_removal(Phase::Repairing, member, reason, &message))
 }
 
 fn why_replace(
@@ -110,60 +100,49 @@ fn why_replace(
     if !member.has_its_data() {
         return Some((LeavingReason::DataLost, "its volume claim has been deleted".into()));
     }
+    if let Some(evidence) = &member.data_loss {
+        return Some((LeavingReason::DataLost, evidence.clone()));
+    }
     let evidence = Evidence::of(observed, member);
     if evidence.is_in_use() {
         return None;
     }
-    if evidence.keeps_crashing() && runs_elsewhere(observed, desired, member) {
+    let learner = listed.is_none_or(|listed| listed.is_learner);
+    if member.wants_replacement() || (learner && must_be_replaced(desired, member)) {
+        return Some((LeavingReason::Replaced, "it is to be replaced, and does not run".into()));
+    }
+    let pod = member.pod.as_ref()?;
+    // A member that fails during its rollout returns to the proven pod first.
+    let is_on_trial = desired.runs_declared_pod(member) && desired.has_pending_rollout();
+    let works_for_others = runs_elsewhere(observed, member) && !is_on_trial;
+    if evidence.keeps_crashing() && works_for_others {
         return Some((
             LeavingReason::DataLost,
             "it keeps crashing while other members run with the same configuration".into(),
         ));
     }
     let timeout = i64::from(observed.cluster.spec.repair.replace_after_seconds);
-    let learner = listed.is_some_and(|one| one.is_learner);
+
     let reason = if learner {
         LeavingReason::Stuck
     } else {
         LeavingReason::Lost
     };
-    // Without a healthy member of the same configuration, that configuration may be the cause, and another volume would
-    // be lost for nothing.
-    let is_member_at_fault = !is_outdated(desired, member)
-        && !member.pod.as_ref().is_some_and(pods::waits_for_pull)
-        && (desired.is_proven(&member.record) || runs_elsewhere(observed, desired, member));
+    let is_bound = member
+        .volume
+        .as_ref()
+        .and_then(|claim| claim.spec.as_ref())
+        .is_some_and(|spec| spec.volume_name.is_some());
+    // A new member would have the same problem.
+    let is_futile = pods::waits_for_pull(pod)
+        || waits_for_room(member)
+        || (learner && !is_bound && pods::why_unscheduled(pod).is_some());
+    let is_member_at_fault = pods::is_terminating(pod)
+        || member.is_losing_its_volume()
+        || (!is_futile && (works_for_others || desired.runs_proven_pod(member)));
     let message = || format!("it has been unhealthy for {} s", evidence.failing_seconds);
-    (is_member_at_fault && evidence.has_failed_for(timeout, learner)).then(|| (reason, message()))
-}
-
-/// Returns whether another member is healthy with the same configuration. Then the crashes come from the member's data.
-fn runs_elsewhere(observed: &Observed, desired: &DesiredState, member: &ObservedMember) -> bool {
-    let Some(pod) = &member.pod else { return false };
-    let runs_the_same = |other: &ObservedMember| {
-        other.name() != member.name()
-            && other.is_healthy()
-            && other
-                .pod
-                .as_ref()
-                .is_some_and(|running| pods::hash_of(running) == pods::hash_of(pod))
-    };
-    !is_outdated(desired, member) && observed.members.iter().any(runs_the_same)
-}
-
-fn remove_if_safe(
-    observed: &Observed,
-    member_list: &MemberList,
-    member: &ObservedMember,
-    reason: LeavingReason,
-    message: &str,
-) -> Option<Plan> {
-    let is_voter = member_list
-        .find(&member.record.spec.peer_url)
-        .is_some_and(|one| !one.is_learner);
-    if is_voter && !VoterHealth::of(observed, member_list).survives_removal(member.is_healthy()) {
-        return None;
-    }
-    Some(start_removal(Phase::Repairing, member, reason, message))
+    (is_member_at_fault && evidence.has_failed_for(timeout, learner && !pods::is_terminating(pod)))
+        .then(|| (reason, message()))
 }
 
 /// Stores the decision to remove a member before etcd removes it.
@@ -188,13 +167,8 @@ pub fn remove_unknown(observed: &Observed, _: &DesiredState) -> Option<Plan> {
         let known = |member: &ObservedMember| one.peer_urls.contains(&member.record.spec.peer_url);
         !observed.members.iter().any(known)
     })?;
-    if !unknown.is_learner && !VoterHealth::of(observed, member_list).survives_removal(false) {
-        let why = format!(
-            "the member {:x} in etcd's member list has no EtcdMember, but cannot be removed until more members are \
-            healthy",
-            unknown.id
-        );
-        return Some(Plan::blocked(Phase::Repairing, why));
+    if observed.has_orphans() {
+        return None;
     }
     let step = Step::RemoveMember {
         id: unknown.id,

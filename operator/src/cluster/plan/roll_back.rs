@@ -106,7 +106,7 @@ fn stop(observed: &Observed, roll_back: &RollBackStatus) -> Plan {
             format!("stopping {name} for the roll-back"),
         );
     }
-    match pods().next() {
+    match pods().find(|(_, pod)| !pods::is_stranded(pod, observed.now)) {
         Some((name, _)) => Plan::wait(Phase::Restoring, format!("waiting for the pod of {name} to terminate")),
         None => next_phase(
             observed,

@@ -4,16 +4,34 @@ use taffrail_crds::LeavingReason;
 
 use super::quorum::VoterHealth;
 use super::repair::start_removal;
-use super::{Phase, Plan, Step};
+use super::{Phase, Plan, Step, is_outdated};
 use crate::cluster::desired::DesiredState;
+use crate::cluster::evidence::Evidence;
 use crate::cluster::observe::{Observed, ObservedMember};
+use crate::cluster::rollout::patience_seconds;
+use crate::kube::pods;
+
+/// How the scheduler reports nodes that would be suitable without the pods on them.
+const NO_ROOM: [&str; 3] = ["anti-affinity rules", "topology spread constraints", "Insufficient "];
 
 pub fn scale(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     let member_list = observed.member_list.as_ref().ok()?;
     let health = VoterHealth::of(observed, member_list);
     let existing = observed.members.len();
+    // One membership change at a time.
+    if observed.has_orphans()
+        || observed
+            .members
+            .iter()
+            .any(|member| member.is_leaving() || member.awaits_first_restart())
+    {
+        return None;
+    }
     if existing > desired.replicas {
-        return remove_one(observed, desired, health);
+        return remove_one(observed, desired);
+    }
+    if health.voters != existing {
+        return None;
     }
     let replaced = observed.members.iter().find(|member| must_be_replaced(desired, member));
     if existing == desired.replicas && replaced.is_none() {
@@ -43,21 +61,41 @@ fn is_voter(member: &ObservedMember) -> bool {
         .map_or(!member.was_learner(), |facts| !facts.is_learner)
 }
 
-/// Returns whether the member needs a replacement, because a restart cannot change its storage class, TLS between peers
-/// or a deleted volume claim, or because somebody requested one.
+/// Returns whether a new member cannot be scheduled beside the present ones.
+pub fn waits_for_room(member: &ObservedMember) -> bool {
+    !member.was_voter()
+        && member
+            .pod
+            .as_ref()
+            .is_some_and(|pod| pods::is_unschedulable_for(pod, &NO_ROOM))
+}
+
+/// Returns whether the member needs a replacement, because a restart cannot change its storage class, the node of its
+/// volume, TLS between peers or a deleted volume claim, or because somebody requested one.
 pub fn must_be_replaced(desired: &DesiredState, member: &ObservedMember) -> bool {
     member.wants_replacement()
         || member.is_losing_its_volume()
+        || (desired.replaces_outdated_members() && is_outdated(desired, member))
         || (desired.class_name.is_some() && member.record.spec.class_name != desired.class_name)
         || !member.record.spec.peer_url.starts_with(desired.peer_scheme_prefix())
 }
 
 /// Removes a member. One that is being replaced is removed only after all others are healthy: its replacement may still
 /// be starting, and must not be removed as an unhealthy member.
-fn remove_one(observed: &Observed, desired: &DesiredState, health: VoterHealth) -> Option<Plan> {
+fn remove_one(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     let staying = || observed.members.iter().filter(|member| !member.is_leaving());
     let (old, new): (Vec<_>, Vec<_>) = staying().partition(|member| must_be_replaced(desired, member));
     if let Some(starting) = new.iter().find(|member| !old.is_empty() && !member.is_healthy()) {
+        let has_waited = Evidence::of(observed, starting).failing_seconds >= patience_seconds(observed);
+        if has_waited && waits_for_room(starting) && desired.runs_proven_pod(starting) {
+            let message = format!("there is no spare node for its replacement {}", starting.name());
+            return Some(start_removal(
+                Phase::Scaling,
+                victim(old)?,
+                LeavingReason::Replaced,
+                &message,
+            ));
+        }
         let why = starting.why_unhealthy().unwrap_or_default();
         let why = format!(
             "waiting for the new member {} to become healthy: {why}",
@@ -66,21 +104,10 @@ fn remove_one(observed: &Observed, desired: &DesiredState, health: VoterHealth) 
         return Some(Plan::wait(Phase::Updating, why));
     }
     let (candidates, reason, message) = match old.is_empty() {
-        true => (new, LeavingReason::ScaleIn, "spec.replicas was lowered"),
+        true => (new, LeavingReason::ScaleIn, "there are more members than spec.replicas"),
         false => (old, LeavingReason::Replaced, "a new member has replaced it"),
     };
-    let victim = victim(candidates)?;
-    let survives = !is_voter(victim) || health.survives_removal(victim.is_healthy());
-    Some(match survives {
-        true => start_removal(Phase::Scaling, victim, reason, message),
-        false => Plan::wait(
-            Phase::Scaling,
-            format!(
-                "{} cannot be removed until more of the other members are healthy",
-                victim.name()
-            ),
-        ),
-    })
+    Some(start_removal(Phase::Scaling, victim(candidates)?, reason, message))
 }
 
 /// Chooses the least fit members first, then learners, then followers, and the newest among equals.

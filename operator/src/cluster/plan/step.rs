@@ -138,6 +138,16 @@ pub enum Step {
         claim: String,
         reason: String,
     },
+    /// Like `RetainVolume`, but only for the retention period.
+    RetireVolume {
+        claim: String,
+        reason: String,
+    },
+    /// Use the kept volume of a removed member again, to recover the quorum from it.
+    ReviveVolume {
+        claim: String,
+        member: String,
+    },
     ExpandVolume {
         claim: String,
         size: String,
@@ -257,7 +267,12 @@ impl Step {
 impl Plan {
     /// Returns whether the step stops a member so that it starts with the present spec.
     pub fn is_restart(&self) -> bool {
-        matches!(self.step, Step::DeletePod { .. }) && matches!(self.phase, Phase::Updating | Phase::Recovering)
+        matches!(self.step, Step::DeletePod { .. }) && self.phase == Phase::Updating
+    }
+
+    /// Returns whether the step changes something.
+    pub fn acts(&self) -> bool {
+        !matches!(self.step, Step::Nothing | Step::Wait(_))
     }
 
     pub fn new(phase: Phase, step: Step, why: impl Into<String>) -> Self {

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodStatus};
 use serde_json::json;
 use taffrail_crds::{EtcdCluster, EtcdMember, LeavingReason};
 
-use super::{Phase, Plan, Step, plan};
+use super::{Decision, Phase, Plan, Step, proposals};
 use crate::cluster::desired::{DesiredState, desired};
 use crate::cluster::observe::{Objects, Observed, ObservedMember};
 use crate::cluster::resources::{self, Mounts};
@@ -49,6 +49,7 @@ impl Fixture {
         for serial in 0..existing {
             let record = fixture.record(serial);
             fixture.observed.members.push(ObservedMember {
+                data_loss: None,
                 record,
                 pod: None,
                 volume: None,
@@ -180,7 +181,8 @@ impl Fixture {
     }
 
     pub fn plan(&self) -> Plan {
-        plan(&self.observed, &self.desired())
+        let (observed, desired) = (&self.observed, &self.desired());
+        Decision::of(observed, desired, proposals(observed, desired), &[], |_| Ok(())).shown
     }
 
     pub fn step(&self) -> Step {
@@ -246,6 +248,7 @@ fn new_member_gets_volume_then_joins_as_learner_then_votes() {
     let mut record = fresh.clone();
     (record.spec.member_id, record.spec.volume_uid) = (None, None);
     fixture.observed.members.push(ObservedMember {
+        data_loss: None,
         record,
         pod: None,
         volume: None,
@@ -352,7 +355,7 @@ fn removal_that_waits_for_an_evicted_member_does_not_keep_it_from_starting() {
 
 #[test]
 fn leadership_is_transferred_before_the_leader_is_removed() {
-    let mut fixture = Fixture::of(3, 3);
+    let mut fixture = Fixture::of(3, 2);
     let plan = super::repair::start_removal(
         Phase::Scaling,
         &fixture.observed.members[0],
@@ -610,6 +613,7 @@ fn new_storage_class_adds_a_member_before_removing_one() {
     let mut fourth = fixture.record(3);
     fourth.spec.class_name = Some("fast".into());
     fixture.observed.members.push(ObservedMember {
+        data_loss: None,
         record: fourth,
         pod: None,
         volume: None,
@@ -778,7 +782,7 @@ fn pod_stuck_on_a_lost_node_is_not_awaited_forever() {
         fixture.step()
     };
     assert!(matches!(deleted_at("2026-01-01T00:09:30Z"), Step::Wait(_)));
-    assert!(matches!(deleted_at("2026-01-01T00:08:00Z"), Step::DeleteVolume { .. }));
+    assert!(matches!(deleted_at("2026-01-01T00:08:00Z"), Step::RetireVolume { .. }));
 }
 
 /// The operator reaches no member, although the kubelets report all pods as ready.

@@ -24,9 +24,9 @@ pub fn are_caused_by_operator(observed: &Observed, desired: &DesiredState) -> bo
         .peekable();
     // Pods of an earlier release were noted by the generation of the spec, which changes more often than they do.
     let is_unchanged = |member: &ObservedMember| {
-        desired.is_proven(&member.record) || generation_of(member) == observed.cluster.metadata.generation
+        desired.has_proven_spec(&member.record) || generation_of(member) == observed.cluster.metadata.generation
     };
-    outdated.peek().is_some() && outdated.all(is_unchanged)
+    desired.has_pending_rollout() && outdated.peek().is_some() && outdated.all(is_unchanged)
 }
 
 /// Returns what such restarts wait for. They delay nothing else.

@@ -39,7 +39,8 @@ pub fn correct_first(observed: &Observed, desired: &DesiredState) -> Option<Plan
             message: why.clone(),
         },
     };
-    (is_outdated && first.record.spec.seed && !first.was_listed()).then(|| Plan::new(Phase::Creating, step, why))
+    (is_outdated && first.record.spec.seed && !first.was_listed() && !first.is_leaving())
+        .then(|| Plan::new(Phase::Creating, step, why))
 }
 
 /// Returns whether the claim belongs to a cluster that has not started, and neither has data nor is about to get any.

@@ -6,6 +6,8 @@ use taffrail_crds::{CompactionMode, EtcdMember, bytes_of};
 use super::pod::PodInputs;
 use crate::names::{CLIENT_CERTIFICATES, CLIENT_PORT, DATA, METRICS_PORT, PEER_CERTIFICATES, PEER_PORT};
 
+pub const FORCE_NEW_CLUSTER: &str = "--force-new-cluster";
+
 /// The order is fixed, because another order would change the pod's hash and restart the member.
 pub fn flags(inputs: &PodInputs, record: &EtcdMember) -> Vec<String> {
     let mut flags = identity(inputs, record);
@@ -27,9 +29,36 @@ pub fn flags(inputs: &PodInputs, record: &EtcdMember) -> Vec<String> {
             .map(|(name, value)| format!("--{name}={value}")),
     );
     if record.spec.force_new_cluster {
-        flags.push("--force-new-cluster".into());
+        flags.push(FORCE_NEW_CLUSTER.into());
     }
     flags
+}
+
+/// Adapts the flags of another member's pod, which an earlier release may have built, to this member.
+pub fn adapted(flags: &[String], inputs: &PodInputs, record: &EtcdMember) -> Vec<String> {
+    let peer_url = &record.spec.peer_url;
+    let adapt = |flag: &String| -> Option<String> {
+        let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
+        match name {
+            "--name" | "--data-dir" | FORCE_NEW_CLUSTER => None,
+            "--initial-cluster" | "--initial-cluster-state" | "--initial-cluster-token" => None,
+            "--initial-advertise-peer-urls" => Some(format!("{name}={peer_url}")),
+            "--listen-peer-urls" => Some(format!(
+                "{name}={}:{}",
+                peer_url.split_once(':')?.0,
+                value.split_once(':')?.1
+            )),
+            "--advertise-client-urls" => {
+                let host = inputs.names.member_host(&record.name_any());
+                Some(format!("{name}={}://{host}:{CLIENT_PORT}", value.split_once(':')?.0))
+            }
+            _ => Some(flag.clone()),
+        }
+    };
+    let mut adapted = identity(inputs, record);
+    adapted.extend(flags.iter().filter_map(adapt));
+    adapted.extend(record.spec.force_new_cluster.then(|| FORCE_NEW_CLUSTER.to_owned()));
+    adapted
 }
 
 fn identity(inputs: &PodInputs, record: &EtcdMember) -> Vec<String> {

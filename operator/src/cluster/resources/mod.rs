@@ -4,6 +4,7 @@ mod budget;
 mod flags;
 pub mod member;
 pub mod pod;
+pub mod proven;
 mod services;
 pub mod volume;
 
@@ -11,6 +12,7 @@ pub mod volume;
 mod tests;
 
 pub use budget::budget;
+pub use flags::FORCE_NEW_CLUSTER;
 pub use member::{member, recreated_from_claim};
 pub use pod::{Mounts, PodInputs, pod, pod_hash, restore_pod};
 pub use services::{client_service, peer_service};

@@ -77,6 +77,7 @@ pub fn pod_hash(inputs: &PodInputs, record: &EtcdMember) -> String {
         .map_or("http", |(scheme, _)| scheme);
     let mut anybody = record.clone();
     anybody.spec.seed = false;
+    anybody.spec.force_new_cluster = false;
     anybody.spec.initial_cluster = Some(String::new());
     anybody.spec.peer_url = format!("{scheme}://");
     anybody.metadata = ObjectMeta {

@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use taffrail_crds::ConditionType::{
     self, Adopted, AuthReady, Available, BackupReady, CertificatesValid, Degraded, Paused, Progressing, QuorumLost,
-    Reachable, Ready, StorageResizing,
+    Reachable, Ready, StorageResizing, Vetoed,
 };
 use taffrail_crds::{AdoptionPhase, condition};
 
@@ -11,7 +11,8 @@ use super::{SecurityState, serves, space, summary};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::{Observed, ObservedMember};
 use crate::cluster::plan::{
-    PAUSED, Phase, Plan, Step, describe_adoption, is_outdated, is_quorum_lost, is_resizing, time_text, waiting_update,
+    Decision, PAUSED, Phase, Plan, Step, describe_adoption, is_outdated, is_quorum_lost, is_resizing,
+    recoverable_volumes, time_text, waiting_update,
 };
 use crate::problem::Problem;
 
@@ -23,10 +24,11 @@ type Of<'a> = dyn Fn(ConditionType, bool, &str, &str) -> Condition + 'a;
 pub fn conditions(
     observed: &Observed,
     desired: &DesiredState,
-    plan: &Plan,
+    decision: &Decision,
     security: &SecurityState,
     before: &[Condition],
 ) -> Vec<Condition> {
+    let plan = &decision.shown;
     let at = (Time(observed.now), observed.cluster.metadata.generation);
     let of = |kind: ConditionType, status: bool, reason: &str, message: &str| {
         condition(before, kind.name(), status, (reason, message), (at.0.clone(), at.1))
@@ -78,6 +80,10 @@ pub fn conditions(
         match observed.cluster.spec.paused {
             true => of(Paused, true, "Paused", PAUSED),
             false => of(Paused, false, "NotPaused", "the operator manages the cluster"),
+        },
+        match &decision.veto {
+            Some(veto) => of(Vetoed, true, veto.reason, &veto.message),
+            None => of(Vetoed, false, "NoVeto", "the safety check refuses no step"),
         },
     ];
     all.extend(adopted(observed, &of));
@@ -284,7 +290,9 @@ fn lost_message(observed: &Observed) -> String {
         };
         format!("{}: {state}, {data}, {last}", known.name)
     };
-    let facts: Vec<String> = observed.members.iter().map(of).collect();
+    let kept =
+        recoverable_volumes(observed).map(|(member, _)| format!("{member}: removed earlier, its volume is kept"));
+    let facts: Vec<String> = observed.members.iter().map(of).chain(kept).collect();
     // A new condition begins now.
     let since = observed.quorum_lost_since().unwrap_or_else(|| time_text(observed.now));
     let repeated = if observed.repeats_recovery() {

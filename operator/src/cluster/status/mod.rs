@@ -9,11 +9,14 @@ use taffrail_crds::{CLUSTER, CertificateStatus, EtcdClusterStatus, MemberSummary
 
 use super::desired::DesiredState;
 use super::observe::{Observed, ObservedMember};
-use super::plan::{Phase, Plan, Step, are_caused_by_operator, is_outdated, largest_claim_size, waiting_update};
+use super::plan::{
+    Decision, Phase, Plan, Step, are_caused_by_operator, is_outdated, largest_claim_size, waiting_update,
+};
+use super::safety::trust;
 use crate::names::CLIENT_PORT;
 use conditions::conditions;
 
-pub use write::{change, write};
+pub use write::{change, write, write_members, write_unknown};
 
 /// State of TLS and authentication, which is not part of the observed state.
 pub struct SecurityState {
@@ -22,7 +25,13 @@ pub struct SecurityState {
 }
 
 /// Returns the new status.
-pub fn status(observed: &Observed, desired: &DesiredState, plan: &Plan, security: &SecurityState) -> EtcdClusterStatus {
+pub fn status(
+    observed: &Observed,
+    desired: &DesiredState,
+    decision: &Decision,
+    security: &SecurityState,
+) -> EtcdClusterStatus {
+    let plan = &decision.shown;
     let before = observed.cluster.status.clone().unwrap_or_default();
     let healthy = observed.members.iter().filter(|member| serves(member)).count();
     let updated = observed
@@ -76,10 +85,17 @@ pub fn status(observed: &Observed, desired: &DesiredState, plan: &Plan, security
         roll_back: before.roll_back.clone(),
         handled_requests: before.handled_requests.clone(),
         proven_spec: proven_spec(observed, desired).or(before.proven_spec.clone()),
+        proven_pod: desired
+            .rollout
+            .proven
+            .as_ref()
+            .and_then(|pod| serde_json::to_string(pod).ok()),
+        failed_rollout: desired.rollout.failed.clone(),
+        high_water_mark: trust::high_water_mark(observed),
         backup: before.backup.clone(),
         access: before.access.clone(),
         auth_enabled: security.auth_enabled,
-        conditions: conditions(observed, desired, plan, security, &before.conditions),
+        conditions: conditions(observed, desired, decision, security, &before.conditions),
     }
 }
 
@@ -95,11 +111,10 @@ fn doing(observed: &Observed, plan: &Plan) -> Option<String> {
     }
 }
 
-/// Returns the present spec if a member is healthy with it.
+/// Returns the present spec if it needs no further restart.
 fn proven_spec(observed: &Observed, desired: &DesiredState) -> Option<String> {
-    let is_proof =
-        |member: &ObservedMember| member.is_healthy() && member.pod.is_some() && !is_outdated(desired, member);
-    let is_proven = observed.members.iter().any(is_proof) || are_caused_by_operator(observed, desired);
+    let is_proven =
+        (desired.rollout.has_begun && !desired.has_pending_rollout()) || are_caused_by_operator(observed, desired);
     (is_proven && desired.blocks_roll.is_none()).then(|| serde_json::to_string(&observed.declared).ok())?
 }
 
@@ -153,6 +168,7 @@ fn summary(observed: &Observed, member: &ObservedMember, before: &EtcdClusterSta
         role: role(member),
         healthy: member.is_healthy(),
         reason: member.why_unhealthy(),
+        data_loss: member.data_loss.clone(),
         version: facts
             .map(|facts| facts.version.clone())
             .or_else(|| known?.version.clone()),

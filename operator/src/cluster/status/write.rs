@@ -1,16 +1,21 @@
 //! The only file that writes the status of EtcdClusters and EtcdMembers.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
-use taffrail_crds::{EtcdCluster, EtcdClusterStatus, EtcdMember, EtcdMemberStatus};
+use taffrail_crds::{ConditionType, EtcdCluster, EtcdClusterStatus, EtcdMember, EtcdMemberStatus, condition};
 
 use super::role;
 use crate::cluster::observe::{Observed, ObservedMember};
+use crate::cluster::plan::Phase;
 use crate::error::Error;
 use crate::kube::objects::write_status;
 use crate::kube::pods;
 use crate::state::context::Context;
+
+/// The high-water mark alone causes a write only after this many seconds.
+const MARK_SECONDS: i64 = 240;
 
 /// Changes the status, and returns the updated object. Fails with a conflict if the cluster has changed since it was read.
 pub async fn change(
@@ -30,9 +35,6 @@ pub async fn write(
     observed: &Observed,
     status: &EtcdClusterStatus,
 ) -> Result<Option<EtcdCluster>, Error> {
-    for member in &observed.members {
-        write_member(context, observed, member).await?;
-    }
     let before = observed.cluster.status.as_ref();
     if before.is_some_and(|before| is_equivalent(before, status)) {
         return Ok(None);
@@ -41,16 +43,58 @@ pub async fn write(
     Ok(Some(written))
 }
 
+pub async fn write_members(context: &Context, observed: &Observed) -> Result<(), Error> {
+    for member in &observed.members {
+        write_member(context, observed, member).await?;
+    }
+    Ok(())
+}
+
+/// Withdraws the claims of the last status, because the cluster cannot be observed.
+pub async fn write_unknown(context: &Context, cluster: &EtcdCluster, error: &Error) -> Result<(), Error> {
+    let message = format!("the operator cannot read the cluster's objects, so it changes and repairs nothing: {error}");
+    let mut status = cluster.status.clone().unwrap_or_default();
+    for kind in [ConditionType::Ready, ConditionType::Available].map(ConditionType::name) {
+        let at = (Time(context.now()), cluster.metadata.generation);
+        let mut unknown = condition(&[], kind, false, ("NotObserved", &message), at);
+        unknown.status = "Unknown".into();
+        match status.conditions.iter_mut().find(|stored| stored.type_ == kind) {
+            Some(stored) if stored.status == unknown.status => stored.message = unknown.message,
+            Some(stored) => *stored = unknown,
+            None => status.conditions.push(unknown),
+        }
+    }
+    status.phase = Some(Phase::Unreachable.name().into());
+    status.doing = Some(message);
+    if cluster.status.as_ref() != Some(&status) {
+        change(context, cluster, |stored| *stored = status).await?;
+    }
+    Ok(())
+}
+
 /// Compares without database sizes and raft indexes: they change all the time and are not worth a write on their own.
 fn is_equivalent(before: &EtcdClusterStatus, now: &EtcdClusterStatus) -> bool {
     let plain = |status: &EtcdClusterStatus| {
         let mut status = status.clone();
+        status.high_water_mark = None;
         for member in &mut status.members {
             (member.db_size_bytes, member.raft_index) = (None, None);
         }
         status
     };
-    plain(before) == plain(now)
+    let marked = |status: &EtcdClusterStatus| {
+        status
+            .high_water_mark
+            .as_ref()?
+            .observed_at
+            .parse::<jiff::Timestamp>()
+            .ok()
+    };
+    let is_mark_recent = match (marked(before), marked(now)) {
+        (Some(before), Some(now)) => now.duration_since(before).as_secs() < MARK_SECONDS,
+        (before, now) => before == now,
+    };
+    is_mark_recent && plain(before) == plain(now)
 }
 
 /// Returns since when the member has failed to become healthy. Time does not count while no pod could be created, or
@@ -69,13 +113,21 @@ fn next_failing_since(observed: &Observed, member: &ObservedMember, before: &Etc
     }
 }
 
+/// The role of a member that does not answer. A learner that has not started must not be recorded as a voter.
+fn listed_role(observed: &Observed, member: &ObservedMember) -> Option<String> {
+    let listed = observed.member_list.as_ref().ok()?.find(&member.record.spec.peer_url)?;
+    Some(if listed.is_learner { "learner" } else { "follower" }.into())
+}
+
 async fn write_member(context: &Context, observed: &Observed, member: &ObservedMember) -> Result<(), Error> {
     let before = member.record.status.clone().unwrap_or_default();
     let healthy = member.is_healthy();
     let failing_since = next_failing_since(observed, member, &before);
     let pod_hash = member.pod.as_ref().map(|pod| pods::hash_of(pod).to_owned());
     let now = EtcdMemberStatus {
-        role: role(member).or_else(|| before.role.clone()),
+        role: role(member)
+            .or_else(|| listed_role(observed, member))
+            .or_else(|| before.role.clone()),
         healthy,
         reason: member.why_unhealthy(),
         version: member
