@@ -49,7 +49,8 @@ pub struct Store {
     /// Objects that were finally removed since the last tick.
     pub removed: Vec<(Key, Arc<Value>)>,
     pub revision: u64,
-    uids: u64,
+    /// Number of UIDs that were assigned.
+    pub uids: u64,
     /// What each manager applied last, separately for the object and its status.
     applied: BTreeMap<(Key, bool, String), Value>,
     /// Current time of the simulation in RFC 3339.

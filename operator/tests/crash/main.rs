@@ -18,6 +18,7 @@ mod losses;
 mod mishaps;
 mod neighbours;
 mod old_requests;
+mod released;
 mod restarts;
 mod restores;
 mod retired_volumes;

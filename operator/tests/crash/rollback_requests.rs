@@ -263,3 +263,16 @@ fn namespace_restored_at_any_moment_of_a_rollback_does_not_start_empty() {
         assert!(asked > 0);
     });
 }
+
+#[test]
+fn rollback_completes_although_the_new_claim_is_deleted() {
+    run(async {
+        let session = backed_up(creating(1)).await;
+        request(&session, "back");
+        session
+            .until("the restore", |world| world.get("Pod", "main-1-restore").is_some())
+            .await;
+        session.delete_claim("data-main-1");
+        expect(&session, "back", "Succeeded", "RolledBack").await;
+    });
+}

@@ -6,8 +6,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
-use taffrail_crds::{RestorePhase, RestoreStatus, RollBackPhase};
+use taffrail_crds::{LeavingReason, RestorePhase, RestoreStatus, RollBackPhase};
 
+use super::repair::start_removal;
 use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::{Observed, ObservedMember};
@@ -39,6 +40,10 @@ pub fn restore_first_volume(observed: &Observed, desired: &DesiredState) -> Opti
         return Some(plan);
     }
     let first = observed.members.iter().find(|member| !member.is_leaving())?;
+    if !first.has_its_data() && !first.was_listed() {
+        let why = "its volume claim was deleted before it started, so the restore is repeated for a new member";
+        return Some(start_removal(Phase::Restoring, first, LeavingReason::DataLost, why));
+    }
     if let Some(key) = &first.record.spec.restored_from {
         // The restore is recorded in the EtcdMember, but the operator stopped before it updated the cluster's status.
         let is_status_outdated = restore.phase == RestorePhase::Restoring && *key == restore.source();
