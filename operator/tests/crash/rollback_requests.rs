@@ -276,3 +276,24 @@ fn rollback_completes_although_the_new_claim_is_deleted() {
         expect(&session, "back", "Succeeded", "RolledBack").await;
     });
 }
+
+#[test]
+fn status_names_the_way_out_if_the_restored_volume_comes_back_empty() {
+    run(async {
+        let session = backed_up(creating(1)).await;
+        request(&session, "back");
+        session
+            .until("the restore", |world| world.state().histories.len() == 2)
+            .await;
+        session.empty_volume("data-main-1");
+        let command = "kubectl delete pvc/data-main-1 pod/main-1";
+        assert!(
+            session.reaches(|_| session.complaints("main").contains(command)).await,
+            "{}",
+            session.trace()
+        );
+        session.delete_claim("data-main-1");
+        session.delete("Pod", "main-1");
+        expect(&session, "back", "Succeeded", "RolledBack").await;
+    });
+}

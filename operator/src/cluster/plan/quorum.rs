@@ -132,8 +132,9 @@ pub fn wait_for_quorum(observed: &Observed, _: &DesiredState) -> Option<Plan> {
         return Some(Plan::wait(
             Phase::Creating,
             format!(
-                "waiting for the first member to start: {}",
-                first_member_state(observed)
+                "waiting for the first member to start: {}{}",
+                first_member_state(observed),
+                super::restore::how_to_repeat(observed).unwrap_or_default()
             ),
         ));
     }

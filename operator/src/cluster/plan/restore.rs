@@ -13,6 +13,7 @@ use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::{Observed, ObservedMember};
 use crate::kube::pods;
+use crate::names::volume_claim;
 use crate::work::result::{self, failure, is_filled};
 
 /// This delay doubles with each failure, beginning with the first, up to the maximum: a restore is often needed while
@@ -55,6 +56,19 @@ pub fn restore_first_volume(observed: &Observed, desired: &DesiredState) -> Opti
     }
     // The volume must exist and be recorded first.
     (first.record.spec.volume_uid.is_some() && first.has_its_data()).then(|| run_restore(observed, restore, first))
+}
+
+/// Returns advice for a restored member that keeps crashing. A person decides, because the cause may be its
+/// configuration, and its volume may be the last copy of the backup.
+pub fn how_to_repeat(observed: &Observed) -> Option<String> {
+    let first = observed
+        .members
+        .first()
+        .filter(|first| first.record.spec.restored_from.is_some())?;
+    let (claim, pod) = (volume_claim(first.name()), first.name());
+    (observed.cluster_id().is_none() && first.has_lost_its_data(observed)).then(|| {
+        format!(". If its volume has lost the restored data, repeat the restore: kubectl delete pvc/{claim} pod/{pod}")
+    })
 }
 
 /// Chooses the backup. No member is created before there is one.
