@@ -609,6 +609,7 @@ spec:
                       description: Name of the Secret to create.
                       maxLength: 253
                       minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       type: string
                   required:
                   - keys
@@ -661,7 +662,9 @@ spec:
                 - schedule
                 type: object
               image:
-                description: 'Image of the members: Taffrail, or a stock etcd of `version`. Default: Taffrail, in the release of the operator.'
+                description: |-
+                  Image of the members: Taffrail, or a stock etcd of `version`. Default: Taffrail, in the release of the operator.
+                  Stock etcd cannot read a volume on which Taffrail has run: to change between them, restore a backup.
                 maxLength: 512
                 minLength: 1
                 nullable: true
@@ -1253,8 +1256,8 @@ spec:
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
-                        - message: must not contain labels of etcd.taffrail.dev and app.kubernetes.io, which are reserved for the operator
-                          rule: self.all(k, !k.startsWith('etcd.taffrail.dev/') && !k.startsWith('app.kubernetes.io/'))
+                        - message: must not contain app.kubernetes.io/name, app.kubernetes.io/managed-by or labels of etcd.taffrail.dev, which are reserved for the operator
+                          rule: self.all(k, !k.startsWith('etcd.taffrail.dev/') && k != 'app.kubernetes.io/name' && k != 'app.kubernetes.io/managed-by')
                     type: object
                   nodeSelector:
                     additionalProperties:
@@ -1676,6 +1679,7 @@ spec:
                             maxLength: 253
                             minLength: 1
                             nullable: true
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
                           operator:
                             description: |-
@@ -1684,11 +1688,13 @@ spec:
                             maxLength: 253
                             minLength: 1
                             nullable: true
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
                           server:
                             description: Certificate of the members.
                             maxLength: 253
                             minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
                         required:
                         - server
@@ -1785,6 +1791,7 @@ spec:
                             maxLength: 253
                             minLength: 1
                             nullable: true
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
                           operator:
                             description: |-
@@ -1793,11 +1800,13 @@ spec:
                             maxLength: 253
                             minLength: 1
                             nullable: true
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
                           server:
                             description: Certificate of the members.
                             maxLength: 253
                             minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
                         required:
                         - server

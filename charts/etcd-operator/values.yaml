@@ -148,6 +148,16 @@ networkPolicy:
   extraIngress: []
   extraEgress: []
 
+admissionPolicy:
+  # -- Limit what EtcdClusters, backups and schedules may name. Needs Kubernetes 1.30.
+  enabled: false
+  # -- Allowed beginnings of spec.image, up to a slash or colon: ["registry.k8s.io/etcd:"].
+  imagePrefixes: []
+  # -- Names of the accounts that backups and restores may use.
+  serviceAccounts: []
+  # -- Names of the allowed issuers of any other kind than Issuer.
+  clusterIssuers: []
+
 metricsService:
   # -- Create a Service for metrics. It always exists if monitoring.operator is ServiceMonitor.
   enabled: false

@@ -70,7 +70,7 @@ pub struct EtcdUserSpec {
 #[serde(rename_all = "camelCase")]
 pub struct PasswordRef {
     /// Name of the Secret.
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), pattern(crate::tls::SECRET_NAME))]
     pub name: String,
     /// Key in the Secret.
     #[serde(default = "password")]

@@ -53,6 +53,7 @@ pub struct EtcdClusterSpec {
     #[x_kube(validation = Rule::new("self.matches('^3[.][0-9]+[.][0-9]+$')").message("must be an etcd version, for example 3.7.4"))]
     pub version: String,
     /// Image of the members: Taffrail, or a stock etcd of `version`. Default: Taffrail, in the release of the operator.
+    /// Stock etcd cannot read a volume on which Taffrail has run: to change between them, restore a backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = Rule::new("!self.contains(' ')").message("must be the name of an image"))]
@@ -117,7 +118,7 @@ pub struct EtcdClusterSpec {
 #[serde(rename_all = "camelCase")]
 pub struct ConnectionSecret {
     /// Name of the Secret to create.
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), pattern(crate::tls::SECRET_NAME))]
     pub name: String,
     /// The keys of the Secret, and what each contains: `ca.crt`, `tls.crt`, `tls.key`, `endpoints` (URLs of the
     /// members, separated by commas) or `service` (URL of the client Service).

@@ -59,7 +59,7 @@ pub struct PodTemplate {
 pub struct PodMetadata {
     /// Additional labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[x_kube(validation = Rule::new("self.all(k, !k.startsWith('etcd.taffrail.dev/') && !k.startsWith('app.kubernetes.io/'))").message("must not contain labels of etcd.taffrail.dev and app.kubernetes.io, which are reserved for the operator"))]
+    #[x_kube(validation = Rule::new("self.all(k, !k.startsWith('etcd.taffrail.dev/') && k != 'app.kubernetes.io/name' && k != 'app.kubernetes.io/managed-by')").message("must not contain app.kubernetes.io/name, app.kubernetes.io/managed-by or labels of etcd.taffrail.dev, which are reserved for the operator"))]
     #[schemars(extend("maxProperties" = 64))]
     pub labels: BTreeMap<String, String>,
     /// Additional annotations.

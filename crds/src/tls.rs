@@ -4,6 +4,11 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The names that Kubernetes allows for Secrets. Unlike a CEL rule, a pattern in the spec is not checked when the status
+/// is written, so stored objects with other names are still managed. It must not be used for immutable fields, or for
+/// those that are copied into a status.
+pub(crate) const SECRET_NAME: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
+
 /// TLS for clients and between members.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
@@ -102,16 +107,16 @@ fn cert_manager_group() -> String {
 #[serde(rename_all = "camelCase")]
 pub struct TlsSecrets {
     /// Certificate of the members.
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), pattern(SECRET_NAME))]
     pub server: String,
     /// Certificate for applications. Required for `tls.client`, not used for `tls.peer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), pattern(SECRET_NAME))]
     pub client: Option<String>,
     /// The operator's client certificate. Default: the same as `client`. If authentication is enabled, put a
     /// certificate for the user root here and not into `client`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), pattern(SECRET_NAME))]
     pub operator: Option<String>,
 }
 

@@ -57,14 +57,24 @@ impl Error {
     /// Returns the text for an event: of the API server only its message.
     pub fn text(&self) -> String {
         match self {
-            Self::Kubernetes(refusal @ kube::Error::Api(_)) => api_error_message(refusal),
+            Self::Kubernetes(refusal @ kube::Error::Api(_))
+            | Self::Certificates(CertificatesError::Kube(refusal))
+            | Self::Auth(AuthReconcileError::Kube(refusal)) => api_error_message(refusal),
+            Self::Auth(AuthReconcileError::Etcd(error)) => error.to_string(),
             other => other.to_string(),
         }
     }
 
     /// Returns whether somebody else changed the object in the meantime, which is not a problem.
     pub fn is_conflict(&self) -> bool {
-        matches!(self, Self::Kubernetes(kube::Error::Api(status)) if status.code == 409)
+        match self {
+            Self::Kubernetes(error)
+            | Self::Certificates(CertificatesError::Kube(error))
+            | Self::Auth(AuthReconcileError::Kube(error)) => {
+                matches!(error, kube::Error::Api(status) if status.code == 409)
+            }
+            _ => false,
+        }
     }
 }
 
@@ -75,6 +85,8 @@ pub enum CertificatesError {
     Kube(#[from] kube::Error),
     #[error("certificates: {0}")]
     Pki(#[from] PkiError),
+    #[error("the safety check keeps the Secret {secret} unchanged, because {why}")]
+    Vetoed { secret: String, why: String },
 }
 
 /// Why authentication could not be configured. The reconcile is retried.

@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 use sha2::{Digest, Sha256};
-use taffrail_crds::EtcdCluster;
+use taffrail_crds::{EtcdCluster, TlsMode};
 
 /// Makes a Taffrail member behave like an etcd version. A stock etcd only logs that it does not know the variable.
 pub const COMPATIBILITY_VERSION: &str = "ETCD_COMPATIBILITY_VERSION";
@@ -81,12 +81,18 @@ impl ObjectNames {
         format!("{}-{}-ca", self.cluster, surface.word())
     }
 
-    /// Secret that members mount: `ca.crt`, `tls.crt`, `tls.key`.
+    /// Secret with the members' certificate: `ca.crt`, `tls.crt`, `tls.key`.
     pub fn member_secret(&self, surface: Surface) -> String {
         match surface {
             Surface::Client => format!("{}-server", self.cluster),
             Surface::Peer => format!("{}-peer", self.cluster),
         }
+    }
+
+    /// Secret that members mount. They get a copy of a provided one, so that the operator can rotate its CA in stages.
+    pub fn mounted_secret(&self, surface: Surface, mode: TlsMode) -> String {
+        let name = self.member_secret(surface);
+        if mode == TlsMode::Secrets { copy_of(&name) } else { name }
     }
 
     /// Secret for applications.
@@ -101,12 +107,17 @@ impl ObjectNames {
 
     /// Returns whether the operator itself makes a Secret of this name for the cluster.
     pub fn is_own_secret(&self, name: &str) -> bool {
-        let of_surfaces = [Surface::Client, Surface::Peer]
-            .into_iter()
-            .flat_map(|surface| [self.authority_secret(surface), self.member_secret(surface)]);
+        let of_surfaces = [Surface::Client, Surface::Peer].into_iter().flat_map(|surface| {
+            [
+                self.authority_secret(surface),
+                self.member_secret(surface),
+                copy_of(&self.member_secret(surface)),
+            ]
+        });
         let others = [
             self.application_secret(),
             self.operator_secret(),
+            copy_of(&self.operator_secret()),
             self.applied_password_secret(),
         ];
         of_surfaces.chain(others).any(|own| own == name)
@@ -116,6 +127,11 @@ impl ObjectNames {
     pub fn applied_password_secret(&self) -> String {
         format!("{}-root-applied", self.cluster)
     }
+}
+
+/// Name of the Secret that takes the place of `secret` if somebody else issues the certificate.
+pub fn copy_of(secret: &str) -> String {
+    format!("{secret}-copy")
 }
 
 /// Name of a member's volume claim.

@@ -26,7 +26,9 @@ groups:
             schedule has made no good backup for two of its periods. See the condition BackupReady.
           runbook_url: docs/operations/alerts/backups.md#taffrailbackupnotready
       - alert: TaffrailBackupTooOld
-        expr: time() - max by (namespace, cluster) (taffrail_backup_last_success_timestamp_seconds) > 36 * 60 * 60
+        expr: |
+          time() - max by (namespace, cluster) (taffrail_backup_last_success_timestamp_seconds) > 36 * 60 * 60
+            unless max by (namespace, cluster) (taffrail_operator_cluster_desired_members) == 0
         for: 15m
         labels: { severity: critical }
         annotations:
@@ -39,6 +41,7 @@ groups:
         expr: |
           (
             time() - max by (namespace, cluster) (taffrail_backup_last_verified_timestamp_seconds) > 14 * 24 * 60 * 60
+              unless max by (namespace, cluster) (taffrail_operator_cluster_desired_members) == 0
           )
           or
           (

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::client::{VerifierBuilderError, WebPkiServerVerifier};
+use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, RootCertStore};
 
@@ -64,6 +64,17 @@ pub fn check(pair: &Pair, authorities: &str, what: &CertificateUse, now: Timesta
         CertificateUse::Server(names) => verify_server(roots, &chain, names, now)?,
     }
     Ok(read)
+}
+
+/// Returns whether the certificate is valid now under one of the CAs, for a client or for a server of any name.
+pub fn is_trusted(certificate: &str, authorities: &str, now: Timestamp) -> bool {
+    let (Ok(chain), Ok(roots)) = (certificates(certificate), roots(authorities)) else {
+        return false;
+    };
+    let algorithms = provider().signature_verification_algorithms.all;
+    let as_server = ParsedCertificate::try_from(&chain[0])
+        .and_then(|leaf| verify_server_cert_signed_by_trust_anchor(&leaf, &roots, &chain[1..], unix(now), algorithms));
+    as_server.is_ok() || verify_client(roots, &chain, now).is_ok()
 }
 
 fn key_fits(pair: &Pair, chain: &[CertificateDer<'static>]) -> Result<(), Flaw> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::authority::canonical;
-use super::{CertificateUse, Pair, check, facts, two_thirds};
+use super::{BACKDATED, CertificateUse, Pair, check, facts, two_thirds};
 
 /// Desired contents of a leaf certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,14 +43,14 @@ impl Leaf {
 
     /// Returns whether the certificate is still as desired: names, lifetime, age, CA and validity.
     fn is(&self, pair: &Pair, authority: &Pair, now: Timestamp) -> bool {
-        let Ok(read) = facts(&pair.certificate) else {
+        let (Ok(read), Ok(issuer)) = (facts(&pair.certificate), facts(&authority.certificate)) else {
             return false;
         };
         read.common_name == self.common_name
             && read.names == self.names
             && is_issued_by(pair, authority, now)
             && now < two_thirds(read.not_before, read.not_after)
-            && now + self.life >= read.not_after
+            && read.not_after == issuer.not_after.min(read.not_before + BACKDATED + self.life)
     }
 }
 

@@ -6,6 +6,7 @@
 //! accepted if the verifier of a TLS connection would accept it.
 
 mod authority;
+pub mod bundle;
 pub mod check;
 pub mod facts;
 mod leaf;
@@ -17,10 +18,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 pub use authority::{PkiError, create_authority, issue};
-pub use check::{CertificateUse, Flaw, check};
+pub use check::{CertificateUse, Flaw, check, is_trusted};
 pub use facts::{CertificateFacts, facts};
 pub use leaf::{Leaf, is_issued_by, needs_renewal};
-pub use rotation::{AuthorityRotation, advance, first_authority};
+pub use rotation::{AuthorityRotation, advance, first_authority, patience};
 pub use stored::{RotationStep, StoredAuthority};
 
 /// A certificate, with intermediate certificates if there are any, and its key, both as PEM.

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::facts::{certificates, facts, fingerprint};
+use super::bundle::joined;
+use super::facts::facts;
 use super::{Leaf, Pair, PkiError, RotationStep, StoredAuthority, create_authority, is_issued_by, issue, two_thirds};
 
 /// The desired CA, and how far its users have followed a rotation.
@@ -31,16 +32,8 @@ pub struct AuthorityRotation {
     pub now: Timestamp,
 }
 
-/// Creates the first CA of a surface. `left`: the bundle that members already trust if the CA's key was lost.
-/// Certificates of the lost CA then stay valid while the next CA takes over.
-pub fn first_authority(left: Option<&str>, desired: &AuthorityRotation) -> Result<StoredAuthority, PkiError> {
-    match left.and_then(|bundle| certificates(bundle).ok().map(|_| bundle)) {
-        None => first(desired),
-        Some(bundle) => begin(&lost(bundle, desired), desired),
-    }
-}
-
-fn first(desired: &AuthorityRotation) -> Result<StoredAuthority, PkiError> {
+/// Creates the first CA of a surface.
+pub fn first_authority(desired: &AuthorityRotation) -> Result<StoredAuthority, PkiError> {
     let signing = create_authority(&desired.name, desired.now, desired.life)?;
     Ok(StoredAuthority {
         bundle: signing.certificate.clone(),
@@ -51,21 +44,6 @@ fn first(desired: &AuthorityRotation) -> Result<StoredAuthority, PkiError> {
         since: None,
         rotation: desired.requested.clone(),
     })
-}
-
-fn lost(bundle: &str, desired: &AuthorityRotation) -> StoredAuthority {
-    StoredAuthority {
-        signing: Pair {
-            certificate: bundle.into(),
-            key: String::new(),
-        },
-        bundle: bundle.into(),
-        next: None,
-        probe: None,
-        step: RotationStep::Steady,
-        since: None,
-        rotation: desired.requested.clone(),
-    }
 }
 
 /// Returns the next state to store, or None if nothing is to be done. Advances by at most one step.
@@ -116,7 +94,7 @@ fn may_sign(stored: &StoredAuthority, desired: &AuthorityRotation) -> Result<boo
 }
 
 /// Returns how long to wait for applications. Shorter than `overlap` if the old CA expires soon.
-fn patience(since: Timestamp, end: Timestamp, overlap: Duration) -> SignedDuration {
+pub fn patience(since: Timestamp, end: Timestamp, overlap: Duration) -> SignedDuration {
     let left = SignedDuration::from_secs(end.as_second().saturating_sub(since.as_second()).max(0) / 4);
     SignedDuration::try_from(overlap).map_or(left, |overlap| overlap.min(left))
 }
@@ -173,26 +151,6 @@ fn bundled(stored: &StoredAuthority) -> String {
     match (&stored.next, stored.step) {
         (Some(next), RotationStep::Bundled) => joined(&with_signing, &next.certificate),
         _ => with_signing,
-    }
-}
-
-fn joined(bundle: &str, more: &str) -> String {
-    let prints = |pem: &str| -> Vec<String> {
-        let all = certificates(pem).unwrap_or_default();
-        all.iter().map(|der| fingerprint(der)).collect()
-    };
-    let known = prints(bundle);
-    if prints(more).iter().all(|print| known.contains(print)) {
-        return bundle.into();
-    }
-    format!("{}{more}", bundle_start(bundle))
-}
-
-/// Returns the bundle with a final newline, so that more can be appended. An unreadable bundle is discarded.
-fn bundle_start(bundle: &str) -> String {
-    match certificates(bundle) {
-        Ok(_) => format!("{}\n", bundle.trim_end()),
-        Err(_) => String::new(),
     }
 }
 

@@ -47,7 +47,7 @@ fn trusts(bundle: &str, leaf: &Pair, now: Timestamp) -> bool {
 
 #[test]
 fn rotation_waits_at_each_step() {
-    let first = first_authority(None, &desired(0)).unwrap();
+    let first = first_authority(&desired(0)).unwrap();
     assert!(at_rest(&first, &desired(0)));
     let bundled = step(&first, &with_request(10, true, true));
     assert_eq!(
@@ -91,7 +91,7 @@ fn rotation_waits_at_each_step() {
 #[test]
 fn members_one_rotation_step_apart_trust_each_other() {
     let leaf = desired(0).probe;
-    let mut states = vec![first_authority(None, &desired(0)).unwrap()];
+    let mut states = vec![first_authority(&desired(0)).unwrap()];
     for (seconds, trust, show) in [(10, false, false), (2 * DAY, true, false), (4 * DAY, true, true)] {
         states.push(step(states.last().unwrap(), &with_request(seconds, trust, show)));
     }
@@ -116,7 +116,7 @@ fn members_one_rotation_step_apart_trust_each_other() {
 /// result without repeating finished steps.
 #[test]
 fn rotation_resumes_after_a_crash_at_any_step() {
-    let first = first_authority(None, &desired(0)).unwrap();
+    let first = first_authority(&desired(0)).unwrap();
     let mut stored = first.clone();
     for pass in 0..40 {
         let now = with_request(pass * DAY, true, true);
@@ -134,7 +134,7 @@ fn rotation_resumes_after_a_crash_at_any_step() {
 
 #[test]
 fn authority_is_rotated_after_two_thirds_of_its_lifetime() {
-    let first = first_authority(None, &desired(0)).unwrap();
+    let first = first_authority(&desired(0)).unwrap();
     assert!(at_rest(&first, &desired(199 * DAY)));
     assert_eq!(step(&first, &desired(200 * DAY)).step, RotationStep::Bundled);
 }
@@ -145,13 +145,10 @@ fn short_lived_authority_shortens_the_wait_for_members() {
         life: Duration::from_secs(2 * 86_400),
         ..with_request(seconds, true, true)
     };
-    let first = first_authority(
-        None,
-        &AuthorityRotation {
-            requested: None,
-            ..short(0)
-        },
-    )
+    let first = first_authority(&AuthorityRotation {
+        requested: None,
+        ..short(0)
+    })
     .unwrap();
     let bundled = step(&first, &short(DAY));
     assert_eq!(step(&bundled, &short(DAY + DAY / 4)).step, RotationStep::Signed);
@@ -159,7 +156,7 @@ fn short_lived_authority_shortens_the_wait_for_members() {
 
 #[test]
 fn rotation_does_not_wait_once_the_old_authority_has_expired() {
-    let first = first_authority(None, &desired(0)).unwrap();
+    let first = first_authority(&desired(0)).unwrap();
     let bundled = step(&first, &with_request(1, false, false));
     assert_eq!(
         step(&bundled, &with_request(301 * DAY, false, false)).step,
@@ -169,9 +166,11 @@ fn rotation_does_not_wait_once_the_old_authority_has_expired() {
 
 #[test]
 fn lost_authority_is_replaced_without_breaking_trust() {
-    let first = first_authority(None, &desired(0)).unwrap();
+    let first = first_authority(&desired(0)).unwrap();
     let leaf = issue(&first.signing, &desired(0).probe, at(0)).unwrap();
-    let after = stored_and_read(first_authority(Some(&first.bundle), &desired(5)).unwrap());
+    let mut lost = first;
+    lost.signing.key.clear();
+    let after = step(&lost, &desired(5));
     assert_eq!((after.step, after.signing.key.as_str()), (RotationStep::Bundled, ""));
     assert!(
         is_issued_by(&leaf, &after.signing, at(5)),
@@ -190,7 +189,7 @@ fn lost_authority_is_replaced_without_breaking_trust() {
 
 #[test]
 fn authority_removed_from_a_bundle_is_added_again() {
-    let first = first_authority(None, &desired(0)).unwrap();
+    let first = first_authority(&desired(0)).unwrap();
     let bundled = step(&first, &with_request(1, false, false));
     for bundle in ["", "rubbish", &first.bundle, &bundled.next.clone().unwrap().certificate] {
         let broken = StoredAuthority {
@@ -213,10 +212,7 @@ fn authority_removed_from_a_bundle_is_added_again() {
 
 #[test]
 fn lost_next_authority_and_old_probe_are_recreated() {
-    let bundled = step(
-        &first_authority(None, &desired(0)).unwrap(),
-        &with_request(1, false, false),
-    );
+    let bundled = step(&first_authority(&desired(0)).unwrap(), &with_request(1, false, false));
     let without = StoredAuthority {
         next: None,
         ..bundled.clone()
@@ -229,10 +225,7 @@ fn lost_next_authority_and_old_probe_are_recreated() {
 
 #[test]
 fn rotation_requested_during_another_follows_it() {
-    let bundled = step(
-        &first_authority(None, &desired(0)).unwrap(),
-        &with_request(1, false, false),
-    );
+    let bundled = step(&first_authority(&desired(0)).unwrap(), &with_request(1, false, false));
     let other = |seconds| AuthorityRotation {
         requested: Some("again".into()),
         ..with_request(seconds, true, true)

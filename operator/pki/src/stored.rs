@@ -36,7 +36,7 @@ impl RotationStep {
         }
     }
 
-    fn of(word: &str) -> Result<Self, Flaw> {
+    pub fn of(word: &str) -> Result<Self, Flaw> {
         [Self::Steady, Self::Bundled, Self::Signed]
             .into_iter()
             .find(|step| step.word() == word)
@@ -47,7 +47,7 @@ impl RotationStep {
 /// The contents of a CA's Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredAuthority {
-    /// The key is empty if it was lost. Then nothing is signed until the next CA may sign.
+    /// The key is empty if an earlier release found it lost. Then nothing is signed until the next CA may sign.
     pub signing: Pair,
     pub bundle: String,
     pub next: Option<Pair>,

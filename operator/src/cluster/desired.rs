@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
-use taffrail_crds::{EtcdCluster, EtcdClusterSpec, EtcdMember, MEMBER_MINOR_VERSIONS, TlsSource};
+use taffrail_crds::{EtcdCluster, EtcdClusterSpec, EtcdMember, MEMBER_MINOR_VERSIONS};
 
 use super::observe::{Observed, ObservedMember};
 use super::resources::{self, Mounts};
@@ -172,12 +172,10 @@ pub fn mounts(cluster: &EtcdCluster, names: &ObjectNames, members: &[ObservedMem
         .iter()
         .any(|member| member.record.spec.peer_url.starts_with("https://"));
     Mounts {
-        client: secret(&tls.client, names, Surface::Client).filter(|_| tls.client.is_on()),
-        peer: secret(&tls.peer, names, Surface::Peer).filter(|_| tls.peer.is_on() || speaks_tls),
+        client: tls
+            .client
+            .is_on()
+            .then(|| names.mounted_secret(Surface::Client, tls.client.mode)),
+        peer: (tls.peer.is_on() || speaks_tls).then(|| names.mounted_secret(Surface::Peer, tls.peer.mode)),
     }
-}
-
-fn secret(source: &TlsSource, names: &ObjectNames, surface: Surface) -> Option<String> {
-    let given = source.secrets.as_ref().map(|secrets| secrets.server.clone());
-    given.or_else(|| Some(names.member_secret(surface)))
 }

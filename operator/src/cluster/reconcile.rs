@@ -12,16 +12,14 @@ use super::desired::{DesiredState, desired, mounts};
 use super::events::record_step;
 use super::observe::{self, Observed, ObservedMember};
 use super::plan::{self, Decision, Plan, Step};
-use super::prepare::secure::{self, CachedCertificates};
-use super::prepare::{auth, children};
+use super::prepare::{self, Prepared};
 use super::status::{self, SecurityState};
-use super::{ownership, rollback, rollout, upkeep};
+use super::{ownership, rollout, upkeep};
 use crate::error::Error;
 use crate::kube::objects;
 use crate::names::{ObjectNames, key_of};
 use crate::problem::Problem;
 use crate::state::context::Context;
-use taffrail_etcd_client::EtcdSession;
 
 /// Maximum steps per reconcile. Then other clusters get their turn.
 const STEPS_MAX: usize = 24;
@@ -43,10 +41,10 @@ pub async fn reconcile_with(
     context: Arc<Context>,
     planner: Planner<'_>,
 ) -> Result<Action, Error> {
-    let mut cached_certificates = None;
+    let mut prepared = Prepared::default();
     // Steps that have failed since the last one that succeeded. They do not hold up the others.
     let mut failed: Vec<Plan> = Vec::new();
-    for step_number in 1..=STEPS_MAX {
+    for _ in 0..STEPS_MAX {
         let Some(fresh) = read(&context, &cluster).await? else {
             return Ok(Action::await_change());
         };
@@ -56,12 +54,11 @@ pub async fn reconcile_with(
             Err(error) if error.is_conflict() => return Ok(Action::requeue(CONFLICT_PAUSE)),
             Err(error) => return Err(error),
         };
-        let (observed, desired, security) =
-            match Iteration::observe(&context, fresh.clone(), step_number == 1, &mut cached_certificates).await {
-                Ok(state) => state,
-                Err(error) if error.is_conflict() => return Ok(Action::requeue(CONFLICT_PAUSE)),
-                Err(error) => return status::write_unknown(&context, &fresh, &error).await.and(Err(error)),
-            };
+        let (observed, desired, security) = match Iteration::observe(&context, fresh.clone(), &mut prepared).await {
+            Ok(state) => state,
+            Err(error) if error.is_conflict() => return Ok(Action::requeue(CONFLICT_PAUSE)),
+            Err(error) => return status::write_unknown(&context, &fresh, &error).await.and(Err(error)),
+        };
         let mut iteration = Iteration::decide(&context, observed, desired, planner, &failed);
         let outcome = match iteration.write_status(&context, &security).await {
             // What the status records must be stored before the operator acts on it. Only a lost pod cannot wait.
@@ -108,8 +105,7 @@ impl Iteration {
     async fn observe(
         context: &Context,
         cluster: EtcdCluster,
-        first: bool,
-        cached_certificates: &mut Option<CachedCertificates>,
+        prepared: &mut Prepared,
     ) -> Result<(Observed, DesiredState, SecurityState), Error> {
         let declared = cluster.spec.clone();
         let cluster = Arc::new(context.settings.with_defaults(cluster));
@@ -118,26 +114,9 @@ impl Iteration {
         let mut observed = Observed::of(cluster, names, context.now(), objects);
         observed.declared = declared;
         observed.watched_since = context.outlets.fleet.watched_since(observed.now);
-        if first && !observed.cluster.spec.paused {
-            children::apply(context, &mut observed).await?;
-        }
-        let certificates = secure::certificates(context, &mut observed, cached_certificates).await?;
-        observed.credentials.user = auth::user(context, &observed.cluster).await?;
-        observe::query_members(context, &mut observed).await;
-        let auth_enabled = secure::passwords(context, &mut observed).await?;
-        update_watchlist(context, &observed);
-        let certificates = secure::rotate(context, &mut observed, certificates).await?;
-        rollback::admit(context, &mut observed).await;
-        observe::work(context, &mut observed).await?;
-        rollback::report(context, &mut observed).await;
+        let security = prepare::run(context, &mut observed, prepared).await?;
         let desired = desire(context, &mut observed);
-        if let Some((name, schedule)) = plan::upgrade_backup(&observed, &desired) {
-            observe::upgrade_backup(context, &mut observed, &name, &schedule).await?;
-        }
-        let security = SecurityState {
-            certificates,
-            auth_enabled,
-        };
+        prepare::upgrade_backup(context, &mut observed, &desired).await?;
         Ok((observed, desired, security))
     }
 
@@ -244,16 +223,6 @@ impl Iteration {
             false => context.settings.resync,
         }
     }
-}
-
-/// Tells the poller which members to query and how, until the next reconcile.
-fn update_watchlist(context: &Context, observed: &Observed) {
-    let members = observed.members.iter();
-    let watched = EtcdSession {
-        credentials: observed.credentials.clone(),
-        endpoints: members.filter_map(|member| observed.endpoint(member)).collect(),
-    };
-    context.outlets.watchlist.set(key_of(&*observed.cluster), watched);
 }
 
 /// Returns the desired state, and adds what is wrong with the spec to the problems.

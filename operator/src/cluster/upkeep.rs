@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use taffrail_crds::{ConditionType, EtcdDefragmentation};
 
 use super::observe::{self, Observed};
-use super::plan::upkeep::{Remedy, due, remedy};
+use super::plan::upkeep::{Remedy, due, early_compaction, remedy};
 use crate::error::Error;
 use crate::kube::objects::{create, delete};
 use crate::state::context::Context;
@@ -70,6 +70,9 @@ async fn apply_policy(context: &Context, observed: &Observed) -> Result<Option<D
 
 async fn free_space(context: &Context, observed: &mut Observed) -> Result<Option<Duration>, Error> {
     if !observed.cluster.has(ConditionType::NoSpace) {
+        if let Some(revision) = early_compaction(observed) {
+            take(context, observed, &Remedy::Compact(revision)).await?;
+        }
         return Ok(None);
     }
     let mut compacted = false;
@@ -107,7 +110,7 @@ async fn take(context: &Context, observed: &Observed, remedy: &Remedy) -> Result
             etcd.compact(&session, *revision).await?;
             (
                 "Compacted",
-                format!("compacted revisions before {revision}, because the quota is reached"),
+                format!("compacted revisions before {revision}, because space is running out"),
             )
         }
         Remedy::Defragment(task) => {

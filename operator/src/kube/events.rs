@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use kube::{Client, Resource};
 
-use crate::names::FIELD_MANAGER;
+use crate::names::{FIELD_MANAGER, short_hash};
 
 /// Maximum of the API server.
 const NOTE_BYTES_MAX: usize = 1024;
@@ -47,7 +47,8 @@ impl EventRecorder {
             type_,
             reason: reason.into(),
             note: Some(shortened(note)),
-            action: reason.into(),
+            // The recorder merges events by reason and action, and keeps the first note.
+            action: format!("{reason}-{}", short_hash(note.as_bytes())),
             secondary,
         };
         if let Err(error) = recorder.publish(&event, &about.object_ref(&())).await {

@@ -109,6 +109,31 @@ pub fn has_hash_of<K: Resource>(found: &K, desired: &K) -> bool {
     found.annotations().get(APPLIED_HASH) == desired.annotations().get(APPLIED_HASH)
 }
 
+/// Returns whether every desired field has its value. An empty list may be left out.
+pub fn matches_desired<K: Serialize>(found: &K, desired: &K) -> bool {
+    let (found, desired) = (serde_json::to_value(found), serde_json::to_value(desired));
+    matches!((found, desired), (Ok(found), Ok(desired)) if contains(&found, &desired))
+}
+
+fn contains(found: &Value, desired: &Value) -> bool {
+    use Value::{Array, Object};
+    match (found, desired) {
+        (Object(found), Object(desired)) => desired.iter().all(|(key, value)| {
+            found
+                .get(key)
+                .map_or(*value == json!([]), |current| contains(current, value))
+        }),
+        (Array(found), Array(desired)) => {
+            found.len() == desired.len()
+                && found
+                    .iter()
+                    .zip(desired)
+                    .all(|(current, value)| contains(current, value))
+        }
+        (found, desired) => found == desired,
+    }
+}
+
 /// Deletes the object and its dependents, but not a new object with the same name. With a resource version also not if
 /// the object has changed.
 pub async fn delete<K>(api: &Api<K>, name: &str, uid: &str, version: Option<String>) -> Result<(), Error>

@@ -108,6 +108,11 @@ fn why_ended(pod: &Pod) -> String {
 
 /// Finds the cause in the end of a log. Stack traces and hints may follow it.
 fn last_words(log: &str) -> Option<String> {
+    if log.contains(".touch: not a directory") {
+        let advice = "stock etcd cannot read data that Taffrail has written. Remove spec.image to start the member \
+            again. To return to stock etcd, restore a backup into a new cluster";
+        return Some(advice.into());
+    }
     let mut lines = log.lines().rev().filter(|line| !line.trim().is_empty());
     let is_cause = |line: &&str| {
         ["panic:", "error:", "taffrail:", "invalid value", "flag provided"]

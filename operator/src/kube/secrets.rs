@@ -35,6 +35,16 @@ pub enum SecretLookup {
     Foreign(Problem),
 }
 
+impl SecretLookup {
+    /// Returns the contents of a Secret that belongs to the cluster.
+    pub fn data(&self) -> Option<Data> {
+        match self {
+            Self::Owned(secret) => Some(data_of(secret)),
+            Self::Absent | Self::Foreign(_) => None,
+        }
+    }
+}
+
 impl Secrets {
     pub fn of(client: &Client, cluster: &EtcdCluster) -> Self {
         let meta = &cluster.metadata;
@@ -46,6 +56,14 @@ impl Secrets {
                 (CLUSTER.into(), meta.name.clone().unwrap_or_default()),
                 (CLUSTER_UID.into(), meta.uid.clone().unwrap_or_default()),
             ]),
+        }
+    }
+
+    /// Returns a writer of Secrets that are deleted with the cluster, or that remain.
+    pub fn owning(&self, is_owned: bool) -> Self {
+        Self {
+            owner: self.owner.clone().filter(|_| is_owned),
+            ..self.clone()
         }
     }
 
@@ -68,8 +86,12 @@ impl Secrets {
         self.has_owner(meta) || is_left_behind(meta, cluster)
     }
 
-    fn has_owner(&self, meta: &ObjectMeta) -> bool {
-        is_owned_by(meta, self.owner.as_ref().map(|owner| owner.uid.as_str()))
+    /// Returns whether the object has the owner that a write would set.
+    pub fn has_owner(&self, meta: &ObjectMeta) -> bool {
+        match &self.owner {
+            Some(owner) => is_owned_by(meta, Some(&owner.uid)),
+            None => meta.owner_references.as_ref().is_none_or(Vec::is_empty),
+        }
     }
 
     /// Makes the Secret contain exactly `data`. Writes nothing if it already does. Fails with code 409 if it has

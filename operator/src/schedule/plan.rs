@@ -150,6 +150,21 @@ impl ScheduleStatusBuilder<'_> {
             );
             return self.clean_up(None);
         }
+        if self
+            .state
+            .cluster
+            .as_ref()
+            .is_some_and(|cluster| cluster.spec.replicas == 0)
+        {
+            self.status.next_schedule_time = None;
+            self.set(
+                SCHEDULED,
+                false,
+                "ClusterHibernated",
+                "no backups are created while the cluster is hibernated",
+            );
+            return self.clean_up(None);
+        }
         let next = table.next(self.state.now);
         self.status.next_schedule_time = next.map(stamp);
         match self.due(table) {

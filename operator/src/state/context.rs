@@ -16,7 +16,7 @@ use super::poller::Watchlist;
 use super::recorders::Recorders;
 use super::refusals::Refusals;
 use crate::defaults::{MemberDefaults, without_user_ids};
-use crate::kube::events::EventRecorder;
+pub use crate::kube::events::EventRecorder;
 use crate::names::ClusterKey;
 use crate::problem::Problem;
 use taffrail_etcd_client::Etcd;

@@ -21,11 +21,12 @@ const SILENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The clusters to poll. Every reconcile updates its entry.
 #[derive(Clone, Default)]
-pub struct Watchlist(Arc<Mutex<BTreeMap<ClusterKey, EtcdSession>>>);
+pub struct Watchlist(Arc<Mutex<BTreeMap<ClusterKey, (EtcdSession, i64)>>>);
 
 impl Watchlist {
-    pub fn set(&self, key: ClusterKey, watched: EtcdSession) {
-        self.all().insert(key, watched);
+    /// `space_low_bytes`: a member whose data grow beyond this, or shrink below it, causes a reconcile.
+    pub fn set(&self, key: ClusterKey, watched: EtcdSession, space_low_bytes: i64) {
+        self.all().insert(key, (watched, space_low_bytes));
     }
 
     pub fn forget(&self, key: &ClusterKey) {
@@ -34,10 +35,10 @@ impl Watchlist {
 
     /// Returns the entry of a cluster. None before its first reconcile.
     pub fn watched(&self, key: &ClusterKey) -> Option<EtcdSession> {
-        self.all().get(key).cloned()
+        self.all().get(key).map(|(session, _)| session.clone())
     }
 
-    fn all(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, EtcdSession>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, (EtcdSession, i64)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -47,6 +48,7 @@ impl Watchlist {
 struct MemberState {
     leader_id: u64,
     is_learner: bool,
+    is_space_low: bool,
     /// Includes alarms.
     errors: Vec<String>,
     /// Its member list, because somebody may add or remove a member by hand.
@@ -86,7 +88,7 @@ impl Poller {
         let clusters = self.watchlist.all().clone();
         let mut now: BTreeMap<ClusterKey, ClusterState> =
             clusters.keys().map(|key| (key.clone(), ClusterState::new())).collect();
-        let queries = clusters.iter().flat_map(|(key, watched)| {
+        let queries = clusters.iter().flat_map(|(key, (watched, space_low_bytes))| {
             let etcd = &self.etcd;
             let before = self.last_states.get(key);
             let query_member = move |member| {
@@ -96,7 +98,7 @@ impl Poller {
                 } else {
                     timeout
                 };
-                query(etcd, key, watched.at(member), timeout)
+                query(etcd, key, watched.at(member), *space_low_bytes, timeout)
             };
             watched.endpoints.iter().map(query_member)
         });
@@ -124,17 +126,19 @@ async fn query(
     etcd: &Arc<dyn Etcd>,
     key: &ClusterKey,
     session: EtcdSession,
+    space_low_bytes: i64,
     timeout: Duration,
 ) -> (ClusterKey, Endpoint, Option<MemberState>) {
-    let member_state = tokio::time::timeout(timeout, member_state(etcd, &session)).await;
+    let member_state = tokio::time::timeout(timeout, member_state(etcd, &session, space_low_bytes)).await;
     (key.clone(), session.endpoints[0].clone(), member_state.ok().flatten())
 }
 
-async fn member_state(etcd: &Arc<dyn Etcd>, session: &EtcdSession) -> Option<MemberState> {
+async fn member_state(etcd: &Arc<dyn Etcd>, session: &EtcdSession, space_low_bytes: i64) -> Option<MemberState> {
     let facts = etcd.facts(session).await.ok()?;
     Some(MemberState {
         leader_id: facts.leader_id,
         is_learner: facts.is_learner,
+        is_space_low: facts.db_size_in_use_bytes > space_low_bytes,
         errors: facts.errors,
         listed: etcd.listed(session).await.ok(),
     })
@@ -168,6 +172,7 @@ mod tests {
                 endpoints,
                 ..EtcdSession::default()
             },
+            i64::MAX,
         );
         let leads = |id| {
             Some(MemberFacts {
@@ -222,6 +227,7 @@ mod tests {
                 endpoints: vec![member("a-0")],
                 ..EtcdSession::default()
             },
+            i64::MAX,
         );
         let times = RefCell::new(0);
         for taken in [false, true, true] {

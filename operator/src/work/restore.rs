@@ -2,7 +2,9 @@
 //! It has the member's scheduling rules, because a volume may be bound to the zone or node of its first use. To restore a
 //! point in time, the container replay applies the changes after the backup before restore runs.
 
-use k8s_openapi::api::core::v1::{Container, Pod, Volume, VolumeMount};
+use k8s_openapi::api::core::v1::{
+    Container, Pod, ProjectedVolumeSource, ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
+};
 use kube::ResourceExt;
 use taffrail_crds::{CLUSTER, EtcdCluster, EtcdMember, MEMBER, POD_HASH, PointInTime, ROLE, RestoreStatus, SecretRef};
 
@@ -69,14 +71,45 @@ pub fn restore_pod(
     spec.hostname = None;
     spec.subdomain = None;
     pod::set_se_linux_level(spec, &restore.pod);
-    if let Some(account) = &restore.pod.service_account_name {
-        spec.service_account_name = Some(account.clone());
-        spec.automount_service_account_token = Some(true);
-    }
     let all = spec.volumes.get_or_insert_default();
     all.retain(|volume| volume.name == "data");
     all.extend(volumes);
+    if let Some(account) = &restore.pod.service_account_name {
+        give_account_to_fetch(&mut made, account);
+    }
     made
+}
+
+/// Only fetch uses the store. The other containers get no token, because they may run an image that the user chose.
+fn give_account_to_fetch(pod: &mut Pod, account: &str) {
+    // The webhooks for workload identity would add their own tokens to every container.
+    for (webhook, separator) in [("eks.amazonaws.com", ","), ("azure.workload.identity", ";")] {
+        let skipped = ["replay", "restore", "finish"].join(separator);
+        pod.annotations_mut()
+            .insert(format!("{webhook}/skip-containers"), skipped);
+    }
+    let Some(spec) = pod.spec.as_mut() else { return };
+    spec.service_account_name = Some(account.to_owned());
+    spec.automount_service_account_token = Some(false);
+    let token = VolumeProjection {
+        service_account_token: Some(ServiceAccountTokenProjection {
+            path: "token".into(),
+            ..Default::default()
+        }),
+        ..VolumeProjection::default()
+    };
+    spec.volumes.get_or_insert_default().push(Volume {
+        name: "token".into(),
+        projected: Some(ProjectedVolumeSource {
+            sources: Some(vec![token]),
+            ..ProjectedVolumeSource::default()
+        }),
+        ..Volume::default()
+    });
+    if let Some(fetch) = spec.init_containers.iter_mut().flatten().next() {
+        let token = mount("token", "/var/run/secrets/kubernetes.io/serviceaccount", true);
+        fetch.volume_mounts.get_or_insert_default().push(token);
+    }
 }
 
 /// Name of the pod that checks a backup before a roll-back.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::expectations::{Expectation, FIRST_TEN_MINUTES, TEN_MINUTES_PASSES_MAX, ensure, ten_minutes_have_passed};
-use crate::runner::{creating, creating_with, production, to_members};
-use crate::world::{Scenario, Summary, World};
+use crate::runner::{creating, creating_with, production, scaling_to, to_members};
+use crate::session::Session;
+use crate::world::{Scenario, Summary, World, run};
 
 pub const META: &str = "apiVersion: etcd.taffrail.dev/v1alpha1";
 const TEMPLATE: &str = "{clusterRef: {name: main}, target: {volume: {claimName: shelf}}, retries: 1}";
@@ -249,4 +250,22 @@ pub async fn recorded() -> Scenario {
             is_recorded(false),
         )
         .await
+}
+
+#[test]
+fn schedule_skips_a_hibernated_cluster() {
+    run(async {
+        let session = Session::after(creating(1)).await;
+        create_backup_volume(&session);
+        schedule(&session, "*/2 * * * *", "");
+        let is_ready = || session.status("main")["backup"]["ready"] == true;
+        session.until("a backup", |_| is_ready()).await;
+        let before = session.names("EtcdBackup");
+        scaling_to(0)(&session);
+        session.minutes(6).await;
+        assert!(is_ready() && session.names("EtcdBackup") == before);
+        scaling_to(1)(&session);
+        session.minutes(2).await;
+        assert!(is_ready() && session.names("EtcdBackup") != before);
+    });
 }

@@ -18,6 +18,7 @@ mod losses;
 mod mishaps;
 mod neighbours;
 mod old_requests;
+mod preparation;
 mod released;
 mod restarts;
 mod restores;
@@ -31,6 +32,7 @@ mod secrets;
 mod security;
 mod session;
 mod stale_disks;
+mod trust;
 mod upkeep;
 
 use futures::FutureExt;
@@ -103,6 +105,7 @@ scenarios! {
 
     members_with_certificates_are_created = security::certificates;
     authorities_are_rotated_without_downtime = security::rotation;
+    source_of_certificates_can_be_changed = trust::provided_secrets;
     client_tls_can_be_enabled_later = security::clients_to_tls;
     peer_tls_can_be_enabled_later = security::peers_to_tls;
     root_password_is_set = security::password;

@@ -5,8 +5,9 @@ use serde_json::Value;
 use crate::expectations::{
     Expectation, FIRST_TEN_MINUTES, TEN_MINUTES_PASSES_MAX, ensure, members, ten_minutes_have_passed,
 };
-use crate::runner::{creating_with, production, to_members};
-use crate::world::{Scenario, Summary, World};
+use crate::runner::{creating, creating_with, production, to_members};
+use crate::session::Session;
+use crate::world::{Scenario, Summary, World, run};
 
 const GIB: i64 = 1024 * 1024 * 1024;
 
@@ -149,4 +150,24 @@ pub async fn too_much() -> Scenario {
         )
     };
     to_members(3, "too much", |world| fill_up(world, 2 * GIB), end).await
+}
+
+#[test]
+fn history_is_compacted_before_it_fills_the_quota() {
+    run(async {
+        let session = Session::after(creating(1)).await;
+        let used = GIB * 17 / 10;
+        for (live, is_low) in [(GIB / 4, "False"), (used, "True")] {
+            session.fill(used, used, live);
+            session.minutes(1).await;
+            assert_eq!(condition(&session, "SpaceLow")["status"], is_low);
+        }
+        let writes = session.state().writes;
+        session.minutes(1).await;
+        assert_eq!(
+            session.state().writes,
+            writes,
+            "a compaction that did not help is not repeated"
+        );
+    });
 }

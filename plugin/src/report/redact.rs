@@ -8,6 +8,8 @@ use serde_json::Value;
 pub const REDACTED: &str = "(left out)";
 /// Annotation in which kubectl stores the complete applied object.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// Fields that are left out. Most hold a copy of a spec as text, in which the values of variables would not be found.
+const OMITTED: [&str; 4] = ["managedFields", LAST_APPLIED, "provenSpec", "provenPod"];
 /// Fields whose text is removed. Names are compared without dashes, underscores and case.
 const FIELDS: [&str; 11] = [
     "password",
@@ -61,8 +63,7 @@ pub fn object(value: &mut Value) {
             if fields.get("kind").is_some_and(|kind| kind == "Secret") && fields.contains_key("data") {
                 fields.retain(|key, _| key == "kind" || key == "apiVersion");
             }
-            fields.remove("managedFields");
-            fields.remove(LAST_APPLIED);
+            fields.retain(|key, _| !OMITTED.contains(&key.as_str()));
             for (key, field) in fields.iter_mut() {
                 match field {
                     Value::String(text) if is_secret(key) && !text.is_empty() => *text = REDACTED.into(),
@@ -203,6 +204,7 @@ mod tests {
                 ],
             }]},
             "password": PLANTED,
+            "status": {"provenSpec": PLANTED, "provenPod": {"spec": PLANTED}},
         });
         object(&mut pod);
         let text = pod.to_string();

@@ -93,6 +93,8 @@ pub struct Observed {
     pub needs_restart_for_ca: Vec<String>,
     /// Why no pod can be created: Secrets are missing.
     pub blocked_pods: Option<Problem>,
+    /// Why a part of this state could not be read. What is missing here may then exist.
+    pub incomplete: Option<Problem>,
     pub problems: Vec<Problem>,
 }
 
@@ -344,6 +346,7 @@ impl Observed {
             step_failure: None,
             needs_restart_for_ca: Vec::new(),
             blocked_pods: None,
+            incomplete: None,
             problems: Vec::new(),
         }
     }

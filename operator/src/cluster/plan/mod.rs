@@ -109,14 +109,15 @@ const RULES: &[Rule] = &[
     Rule::WhenIdle(updates::note_generation),
 ];
 
-/// Returns the proposals, the most urgent first. If the spec is invalid or the operator has no certificate, only missing
-/// pods are created.
+/// Returns the proposals, the most urgent first. If the spec is invalid, a read has failed or the operator has no
+/// certificate, only missing pods are created.
 pub fn proposals(observed: &Observed, desired: &DesiredState) -> Vec<Plan> {
     let uses_tls = observed.cluster.spec.tls.client.is_on();
     let is_locked_out = uses_tls && observed.credentials.tls.is_none() && !observed.members.is_empty();
     if let Some(problem) = desired
         .invalid
         .as_ref()
+        .or(observed.incomplete.as_ref())
         .or(observed.blocked_pods.as_ref().filter(|_| is_locked_out))
     {
         let members = observed

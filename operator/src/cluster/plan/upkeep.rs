@@ -9,7 +9,8 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use taffrail_crds::{
-    CAUSE, ClusterRef, DefragmentationThresholds, EtcdCluster, EtcdDefragmentation, EtcdDefragmentationSpec,
+    CAUSE, ClusterRef, ConditionType, DefragmentationThresholds, EtcdCluster, EtcdDefragmentation,
+    EtcdDefragmentationSpec,
 };
 
 use crate::cluster::observe::Observed;
@@ -117,6 +118,8 @@ pub fn task(
 
 /// Revisions that are kept for clients that watch or read older data.
 const REVISIONS_KEPT: i64 = 1000;
+/// Long enough to retry a compaction that failed.
+const JUST_NOW: SignedDuration = SignedDuration::from_secs(30);
 /// Minimum time between two defragmentations, because an earlier one would free nothing more.
 const BETWEEN: SignedDuration = SignedDuration::from_mins(10);
 /// Value of the label that says why an EtcdDefragmentation was created.
@@ -170,6 +173,18 @@ pub fn remedy(observed: &Observed, all: &[EtcdDefragmentation], compacted: bool)
         (true, None) => Remedy::Full,
         (false, _) => defragment(&observed.cluster, all, observed.now),
     }
+}
+
+/// Returns the revision to compact a cluster without `spec.compaction` to, before its history fills the quota. This is
+/// only done when space has just become low: if it stays low, the history was not the cause.
+pub fn early_compaction(observed: &Observed) -> Option<i64> {
+    let (cluster, is_available) = (&observed.cluster, observed.member_list.is_ok());
+    let mut conditions = cluster.status.as_ref()?.conditions.iter();
+    let low = conditions.find(|condition| condition.type_ == ConditionType::SpaceLow.name())?;
+    let is_new = low.status == "True" && observed.now.duration_since(low.last_transition_time.0) < JUST_NOW;
+    let facts: Vec<&MemberFacts> = observed.members.iter().flat_map(|member| &member.facts).collect();
+    compactable(&facts)
+        .filter(|_| is_new && is_available && cluster.spec.compaction.is_none() && !cluster.is_adopting())
 }
 
 fn compactable(facts: &[&MemberFacts]) -> Option<i64> {

@@ -10,10 +10,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use super::failure::Task;
 use crate::cluster::observe::Observed;
 use crate::cluster::resources;
 use crate::error::Error;
-use crate::kube::objects::hashed;
+use crate::kube::objects::{hashed, matches_desired};
 use crate::kube::owner::{is_left_behind, is_owned_by};
 use crate::kube::secrets::name_taken;
 use crate::names::FIELD_MANAGER;
@@ -21,26 +22,41 @@ use crate::problem::Problem;
 use crate::state::context::Context;
 
 /// Applies the Services and the disruption budget, and reverts changes that others made to them.
-pub async fn apply(context: &Context, observed: &mut Observed) -> Result<(), Error> {
+/// Returns what could not be applied. Fails only with a conflict.
+pub async fn apply(context: &Context, observed: &Observed) -> Result<Vec<Problem>, Error> {
     let peers = resources::peer_service(&observed.cluster, &observed.names);
     let clients = resources::client_service(&observed.cluster, &observed.names);
-    for service in [peers, clients] {
-        if let Some(problem) = apply_owned(context, observed, "Service", &service).await? {
-            observed.problems.push(problem);
+    let budget = resources::budget(&observed.cluster);
+    let outcomes = [
+        (
+            format!("Service {}", peers.name_any()),
+            apply_owned(context, observed, "Service", &peers).await,
+        ),
+        (
+            format!("Service {}", clients.name_any()),
+            apply_owned(context, observed, "Service", &clients).await,
+        ),
+        (
+            format!("PodDisruptionBudget {}", budget.name_any()),
+            apply_owned(context, observed, "PodDisruptionBudget", &budget).await,
+        ),
+        (
+            "pods".into(),
+            adopt_restored_pods(context, observed).await.map(|()| None),
+        ),
+        (
+            "volume claims".into(),
+            update_volumes(context, observed).await.map(|()| None),
+        ),
+    ];
+    let mut problems = Vec::new();
+    for (what, outcome) in outcomes {
+        match outcome {
+            Ok(problem) => problems.extend(problem),
+            Err(error) => problems.push(Task::Update(&what).failed(context, &observed.cluster, error).await?),
         }
     }
-    if let Some(problem) = apply_owned(
-        context,
-        observed,
-        "PodDisruptionBudget",
-        &resources::budget(&observed.cluster),
-    )
-    .await?
-    {
-        observed.problems.push(problem);
-    }
-    adopt_restored_pods(context, observed).await?;
-    update_volumes(context, observed).await
+    Ok(problems)
 }
 
 /// Sets the owner of pods that a backup tool restored without one. They would remain when their EtcdMembers are
@@ -85,45 +101,9 @@ where
             return Ok(None);
         }
     }
-    let patched = api
-        .patch(
-            &name,
-            &PatchParams::apply(FIELD_MANAGER).force(),
-            &Patch::Apply(desired),
-        )
-        .await;
-    match patched {
-        Ok(_) => Ok(None),
-        // A person must solve what the API server rejects, for example an immutable field or a quota.
-        Err(kube::Error::Api(status)) if (400..500).contains(&status.code) && status.code != 409 => {
-            let message = format!("{kind} {name}: {}", status.message);
-            Ok(Some(Problem::new("RequestRejected", message)))
-        }
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Returns whether every desired field has its value.
-fn matches_desired<K: Serialize>(found: &K, desired: &K) -> bool {
-    let (found, desired) = (serde_json::to_value(found), serde_json::to_value(desired));
-    matches!((found, desired), (Ok(found), Ok(desired)) if contains(&found, &desired))
-}
-
-fn contains(found: &serde_json::Value, desired: &serde_json::Value) -> bool {
-    use serde_json::Value::{Array, Object};
-    match (found, desired) {
-        (Object(found), Object(desired)) => desired
-            .iter()
-            .all(|(key, value)| found.get(key).is_some_and(|current| contains(current, value))),
-        (Array(found), Array(desired)) => {
-            found.len() == desired.len()
-                && found
-                    .iter()
-                    .zip(desired)
-                    .all(|(current, value)| contains(current, value))
-        }
-        (found, desired) => found == desired,
-    }
+    let as_manager = PatchParams::apply(FIELD_MANAGER).force();
+    api.patch(&name, &as_manager, &Patch::Apply(desired)).await?;
+    Ok(None)
 }
 
 /// Sets the owners of volume claims by the current retention policy, and the annotations that say whose data they hold.

@@ -3,6 +3,7 @@
 //! The executor accepts only an [`Approved`] plan, which only this module constructs. The check sees the step and the
 //! observed state, not the rule that proposed it. `docs/internals/safety.md` lists the invariants and their exceptions.
 
+pub mod authority;
 mod history;
 mod members;
 pub mod trust;

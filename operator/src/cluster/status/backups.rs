@@ -32,6 +32,10 @@ pub async fn refresh(context: &Context, namespace: &str, cluster: &str) -> Resul
     }
     backups.retain(|one| one.spec.cluster_ref.name == cluster);
     schedules.retain(|one| one.spec.template.cluster_ref.name == cluster);
+    // No backup of a hibernated cluster is due.
+    for schedule in &mut schedules {
+        schedule.spec.suspend |= found.spec.replicas == 0;
+    }
     let before = found.status.as_ref().and_then(|status| status.backup.clone());
     let now = summary(&backups, &schedules, before.as_ref(), context.now());
     context

@@ -133,6 +133,15 @@ fn s3_settings(mut builder: AmazonS3Builder, target: &S3Target) -> Result<Amazon
         .region
         .clone()
         .or_else(|| builder.get_config_value(&AmazonS3ConfigKey::Region));
+    // The library's default for web identities is in the domain amazonaws.com, which China's regions are not.
+    if let Some(region) = region.as_ref().filter(|region| region.starts_with("cn-"))
+        && builder.get_config_value(&AmazonS3ConfigKey::StsEndpoint).is_none()
+    {
+        builder = builder.with_config(
+            AmazonS3ConfigKey::StsEndpoint,
+            format!("https://sts.{region}.amazonaws.com.cn"),
+        );
+    }
     builder = builder
         .with_bucket_name(&target.bucket)
         .with_region(region.unwrap_or_else(|| REGION.into()))
@@ -300,6 +309,21 @@ mod tests {
         assert!(azure_keys(secret.path()).unwrap_err().message.contains("tenantId"));
         add(&["tenantId"]);
         assert!(azure_keys(secret.path()).is_ok());
+    }
+
+    #[test]
+    fn web_identities_in_china_use_its_token_service() {
+        let endpoint = |builder: AmazonS3Builder, region: &str| {
+            let builder = s3_settings(builder.with_region(region), &S3Target::default()).unwrap();
+            builder.get_config_value(&AmazonS3ConfigKey::StsEndpoint)
+        };
+        assert_eq!(
+            endpoint(AmazonS3Builder::new(), "cn-north-1").unwrap(),
+            "https://sts.cn-north-1.amazonaws.com.cn"
+        );
+        assert_eq!(endpoint(AmazonS3Builder::new(), "eu-west-1"), None);
+        let configured = AmazonS3Builder::new().with_config(AmazonS3ConfigKey::StsEndpoint, "https://sts.example");
+        assert_eq!(endpoint(configured, "cn-north-1").unwrap(), "https://sts.example");
     }
 
     #[test]

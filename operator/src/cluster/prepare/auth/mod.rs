@@ -9,13 +9,14 @@ mod password;
 #[cfg(test)]
 mod tests;
 
-use taffrail_crds::{Auth, EtcdCluster, TlsMode};
+use taffrail_crds::{Auth, EtcdCluster};
 
 use crate::error::AuthReconcileError;
 use crate::problem::Problem;
 use crate::state::context::Context;
 use password::RootPasswords;
-use taffrail_etcd_client::{EtcdError, EtcdSession};
+use taffrail_etcd_client::{ClientTls, EtcdError, EtcdSession};
+use taffrail_pki::facts;
 
 /// User name and password.
 pub type UserCredentials = (String, String);
@@ -34,9 +35,14 @@ pub struct AuthState {
 
 /// Returns the operator's user for requests before [`reconcile`] has run. None if its certificate is enough or
 /// authentication has not been configured yet.
-pub async fn user(context: &Context, cluster: &EtcdCluster) -> Result<Option<UserCredentials>, AuthReconcileError> {
+pub async fn user(
+    context: &Context,
+    cluster: &EtcdCluster,
+    tls: Option<&ClientTls>,
+) -> Result<Option<UserCredentials>, AuthReconcileError> {
     let on = cluster.status.as_ref().is_some_and(|status| status.auth_enabled);
-    if !on || cluster.spec.tls.client.mode == TlsMode::Operator {
+    let is_root = |tls: &ClientTls| facts(&tls.certificate).is_ok_and(|facts| facts.common_name == ROOT);
+    if !on || tls.is_some_and(is_root) {
         return Ok(None);
     }
     let passwords = RootPasswords::read(context, cluster).await?;

@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 use taffrail_crds::{CLUSTER, CertManager};
 
 use super::manager::CertificateManager;
-use super::operator::tls;
 use super::provided::{ProvidedSecret, clients, peers, read};
-use super::{SurfaceResult, subjects};
+use super::{CertificateSet, subjects};
 use crate::error::CertificatesError;
-use crate::kube::secrets::{SecretLookup, name_taken};
+use crate::kube::objects::matches_desired;
+use crate::kube::secrets::name_taken;
 use crate::names::{FIELD_MANAGER, Surface};
 use taffrail_pki::Leaf;
 
 pub(super) async fn reconcile(
     manager: &mut CertificateManager<'_>,
     surface: Surface,
-) -> Result<Option<SurfaceResult>, CertificatesError> {
+) -> Result<Option<CertificateSet>, CertificatesError> {
     let source = manager.source(surface);
     let Some(issuer) = source.cert_manager.clone() else {
         manager.problem(
@@ -31,8 +31,7 @@ pub(super) async fn reconcile(
     let mounted = manager.names.member_secret(surface);
     let server = issued_secret(manager, &mounted, &member, &issuer).await?;
     if surface == Surface::Peer {
-        let peers = server.and_then(|server| peers(manager, &server).map(|surface_result| (server, surface_result)));
-        return copy_to_members(manager, &mounted, peers).await;
+        return Ok(server.and_then(|server| peers(manager, &server)));
     }
     let operator = issued_secret(
         manager,
@@ -46,32 +45,7 @@ pub(super) async fn reconcile(
     let (Some(server), Some(operator), Some(application)) = (server, operator, application) else {
         return Ok(None);
     };
-    let clients = clients(manager, &server, &operator, &application).map(|surface_result| (server, surface_result));
-    copy_to_members(manager, &mounted, clients).await
-}
-
-/// Copies a valid certificate to the Secret that members mount, which has the same name in every mode. So members never
-/// load a certificate that is invalid or incomplete.
-async fn copy_to_members(
-    manager: &mut CertificateManager<'_>,
-    mounted: &str,
-    validated: Option<(ProvidedSecret, SurfaceResult)>,
-) -> Result<Option<SurfaceResult>, CertificatesError> {
-    let Some((server, mut surface_result)) = validated else {
-        return Ok(None);
-    };
-    let before = match manager.secrets.find(mounted).await? {
-        SecretLookup::Foreign(problem) => {
-            manager.problems.push(problem);
-            return Ok(None);
-        }
-        SecretLookup::Owned(secret) => Some(secret),
-        SecretLookup::Absent => None,
-    };
-    let data = super::application::data(&tls(&server.authorities, server.pair));
-    manager.secrets.ensure(mounted, before.as_deref(), data).await?;
-    surface_result.certificates.secret = mounted.into();
-    Ok(Some(surface_result))
+    Ok(clients(manager, &server, &operator, &application))
 }
 
 /// cert-manager writes to Secrets with names of their own, so that it and the operator never write the same one.
@@ -86,10 +60,12 @@ async fn issued_secret(
     issuer: &CertManager,
 ) -> Result<Option<ProvidedSecret>, CertificatesError> {
     let name = issued_name(name);
-    if !apply_certificate(manager, &name, leaf, issuer).await? {
+    // What was issued stays usable while the Certificate cannot be updated.
+    let applied = apply_certificate(manager, &name, leaf, issuer).await;
+    if manager.or_report(applied) == Some(false) {
         return Ok(None);
     }
-    match manager.secrets.read(&name).await? {
+    match manager.read(&name).await? {
         Some(secret) => Ok(read(manager, &name, &secret)),
         None => {
             manager.problem("CertificatesPending", pending(&name));
@@ -116,11 +92,20 @@ async fn apply_certificate(
         Err(kube::Error::Api(status)) if status.code == 404 => None,
         Err(error) => return Err(error.into()),
     };
-    if existing.is_some_and(|existing| !manager.secrets.is_owned(&existing.metadata)) {
-        manager.problems.push(name_taken("Certificate", name));
+    if existing
+        .as_ref()
+        .is_some_and(|existing| !manager.owns(&existing.metadata))
+    {
+        manager.result.problems.push(name_taken("Certificate", name));
         return Ok(false);
     }
-    let desired = Patch::Apply(certificate(manager, name, leaf, issuer));
+    let desired: DynamicObject =
+        serde_json::from_value(certificate(manager, name, leaf, issuer)).map_err(kube::Error::SerdeError)?;
+    // Every write needs cert-manager's webhook, even one that changes nothing.
+    if existing.is_some_and(|existing| matches_desired(&existing, &desired)) {
+        return Ok(true);
+    }
+    let desired = Patch::Apply(desired);
     let as_manager = PatchParams::apply(FIELD_MANAGER).force();
     match api.patch(name, &as_manager, &desired).await {
         Ok(_) => Ok(true),
@@ -133,11 +118,7 @@ async fn apply_certificate(
 }
 
 fn not_installed(manager: &mut CertificateManager<'_>) {
-    if !manager
-        .problems
-        .iter()
-        .any(|problem| problem.reason == "CertManagerNotInstalled")
-    {
+    if !manager.has_problem("CertManagerNotInstalled") {
         manager.problem(
             "CertManagerNotInstalled",
             "the CRD Certificate of cert-manager.io/v1 is not installed: install cert-manager or set another spec.tls \
@@ -165,7 +146,7 @@ fn certificate(manager: &CertificateManager<'_>, name: &str, leaf: &Leaf, issuer
     json!({
         "apiVersion": "cert-manager.io/v1",
         "kind": "Certificate",
-        "metadata": manager.secrets.metadata(name),
+        "metadata": manager.metadata(name),
         "spec": {
             "secretName": name,
             // The label lets the operator notice a renewal at once.

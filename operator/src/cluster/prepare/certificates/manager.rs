@@ -3,14 +3,19 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::ObjectMeta;
 use taffrail_crds::{CertificateStatus, EtcdCluster, TlsSource};
 
-use super::Trust;
-use crate::kube::secrets::Secrets;
+use super::Certificates;
+use crate::cluster::observe::Observed;
+use crate::cluster::safety::authority::{ApprovedSecret, Dependents, approve};
+use crate::error::CertificatesError;
+use crate::kube::secrets::{Data, SecretLookup, Secrets};
 use crate::names::{ObjectNames, Surface};
 use crate::problem::Problem;
 use crate::state::context::Context;
-use taffrail_pki::{Pair, RotationStep, facts};
+use taffrail_pki::{RotationStep, facts};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const LEAF_DAYS: u32 = 90;
@@ -20,25 +25,97 @@ pub(super) struct CertificateManager<'a> {
     pub context: &'a Context,
     pub cluster: &'a EtcdCluster,
     pub names: ObjectNames,
-    pub secrets: Secrets,
-    pub trust: Trust,
+    pub observed: &'a Observed,
     pub now: Timestamp,
-    pub statuses: Vec<CertificateStatus>,
-    pub problems: Vec<Problem>,
+    pub result: Certificates,
+    pub errors: Vec<CertificatesError>,
+    /// Private, so that every write goes through [`Self::write`].
+    secrets: Secrets,
 }
 
 impl<'a> CertificateManager<'a> {
-    pub fn new(context: &'a Context, cluster: &'a EtcdCluster, trust: Trust) -> Self {
+    pub fn new(context: &'a Context, observed: &'a Observed) -> Self {
         Self {
             context,
-            cluster,
-            names: ObjectNames::of(cluster, &context.settings.cluster_domain),
-            secrets: Secrets::of(&context.client, cluster),
-            trust,
+            cluster: &observed.cluster,
+            names: observed.names.clone(),
+            observed,
             now: context.now(),
-            statuses: Vec::new(),
-            problems: Vec::new(),
+            result: Certificates::default(),
+            errors: Vec::new(),
+            secrets: Secrets::of(&context.client, &observed.cluster),
         }
+    }
+
+    pub async fn read(&self, name: &str) -> Result<Option<Secret>, kube::Error> {
+        self.secrets.read(name).await
+    }
+
+    pub async fn find(&self, name: &str) -> Result<SecretLookup, kube::Error> {
+        self.secrets.find(name).await
+    }
+
+    pub fn owns(&self, metadata: &ObjectMeta) -> bool {
+        self.secrets.is_owned(metadata)
+    }
+
+    pub fn metadata(&self, name: &str) -> ObjectMeta {
+        self.secrets.metadata(name)
+    }
+
+    pub fn approve(
+        &self,
+        name: &str,
+        before: &Data,
+        after: Data,
+        dependents: &Dependents,
+    ) -> Result<ApprovedSecret, CertificatesError> {
+        approve(before, after, dependents, self.now).map_err(|veto| CertificatesError::Vetoed {
+            secret: name.to_owned(),
+            why: veto.to_string(),
+        })
+    }
+
+    /// Writes a Secret if it differs. Returns false, and reports it, if the name is taken.
+    pub async fn write(
+        &mut self,
+        name: &str,
+        found: &SecretLookup,
+        approved: &ApprovedSecret,
+    ) -> Result<bool, CertificatesError> {
+        let before = match found {
+            SecretLookup::Absent => None,
+            SecretLookup::Owned(secret) => Some(&**secret),
+            SecretLookup::Foreign(problem) => {
+                self.result.problems.push(problem.clone());
+                return Ok(false);
+            }
+        };
+        let (data, is_owned) = (approved.data(), !approved.outlives_cluster());
+        let changes_owner = before.is_some_and(|secret| self.secrets.has_owner(&secret.metadata) != is_owned);
+        match self.secrets.owning(is_owned).ensure(name, before, data.clone()).await {
+            // Some API servers, such as OpenShift's, let only those change an owner who may delete the object.
+            Err(kube::Error::Api(status)) if status.code == 403 && changes_owner => {
+                self.secrets
+                    .owning(!is_owned)
+                    .ensure(name, before, data.clone())
+                    .await?;
+                let fate = if is_owned { "remain after" } else { "be deleted with" };
+                let note = format!("the Secret {name} will {fate} the cluster: {}", status.message);
+                self.context
+                    .outlets
+                    .events
+                    .warn(self.cluster, "SecretOwnerUnchanged", &note)
+                    .await;
+            }
+            written => written?,
+        }
+        Ok(true)
+    }
+
+    /// Stores an error for the status, so that the remaining work can continue.
+    pub fn or_report<T>(&mut self, outcome: Result<T, CertificatesError>) -> Option<T> {
+        outcome.map_err(|error| self.errors.push(error)).ok()
     }
 
     pub fn source(&self, surface: Surface) -> &'a TlsSource {
@@ -57,12 +134,18 @@ impl<'a> CertificateManager<'a> {
     }
 
     pub fn problem(&mut self, reason: &'static str, message: impl Into<String>) {
-        self.problems.push(Problem::new(reason, message));
+        self.result.problems.push(Problem::new(reason, message));
     }
 
-    pub fn note(&mut self, name: &str, pair: &Pair, rotation: RotationStep) {
-        let Ok(read) = facts(&pair.certificate) else { return };
-        self.statuses.push(CertificateStatus {
+    pub fn has_problem(&self, reason: &str) -> bool {
+        self.result.problems.iter().any(|problem| problem.reason == reason)
+    }
+
+    /// Sets the status of a certificate.
+    pub fn note(&mut self, name: &str, certificate: &str, rotation: RotationStep) {
+        let Ok(read) = facts(certificate) else { return };
+        self.result.statuses.retain(|status| status.name != name);
+        self.result.statuses.push(CertificateStatus {
             name: name.into(),
             not_after: read.not_after.to_string(),
             rotation: (rotation != RotationStep::Steady).then(|| rotation.word().into()),

@@ -1,110 +1,113 @@
 //! Issues certificates from a CA that belongs to this cluster alone, and rotates them.
 
+use kube::ResourceExt;
+use taffrail_crds::WhenGone;
+
 use super::manager::CertificateManager;
-use super::{SurfaceCertificates, SurfaceResult, subjects};
+use super::published::Published;
+use super::{CertificateSet, certificate_name, members, subjects};
+use crate::cluster::observe::Observed;
+use crate::cluster::safety::authority::Dependents;
 use crate::error::CertificatesError;
-use crate::kube::secrets::{SecretLookup, text};
+use crate::kube::secrets::Data;
 use crate::names::Surface;
 use taffrail_etcd_client::ClientTls;
-use taffrail_pki::{
-    self as pki, AuthorityRotation, Leaf, Pair, RotationStep, StoredAuthority, facts, issue, needs_renewal,
-};
+use taffrail_pki::{self as pki, AuthorityRotation, Leaf, Pair, RotationStep, StoredAuthority, issue, needs_renewal};
 
 pub(super) async fn reconcile(
     manager: &mut CertificateManager<'_>,
     surface: Surface,
-) -> Result<Option<SurfaceResult>, CertificatesError> {
-    let Some(authority) = authority(manager, surface).await? else {
+    published: &Published,
+) -> Result<Option<CertificateSet>, CertificatesError> {
+    let Some(authority) = authority(manager, surface, published).await? else {
         return Ok(None);
     };
-    manager.note(&authority_name(surface), &authority.signing, authority.step);
-    let extra = &manager.source(surface).extra_names;
-    let desired = subjects::member(&manager.names, surface, extra, manager.leaf_life(surface));
-    let name = manager.names.member_secret(surface);
-    let Some(member) = leaf(manager, &name, certificate_name(surface), &desired, &authority).await? else {
-        return Ok(None);
+    manager.note(&authority_name(surface), &authority.signing.certificate, authority.step);
+    let (names, life) = (&manager.observed.names, manager.leaf_life(surface));
+    let desired = subjects::member(names, surface, &manager.source(surface).extra_names, life);
+    let mut leaf = |name, stored: &Option<ClientTls>, desired| {
+        renewed_if_needed(manager, name, stored.as_ref().map(pair_of), &desired, &authority)
     };
-    let (operator, application) = client_certificates(manager, surface, &authority).await?;
-    Ok(Some(SurfaceResult {
-        certificates: SurfaceCertificates {
-            secret: name,
-            probe: probe(&authority, operator.as_ref().unwrap_or(&member)),
-            presented_ca: presented_ca(&authority),
-            bundled_since: authority.since.filter(|_| authority.step == RotationStep::Bundled),
-        },
-        operator_tls: operator.map(|pair| tls(&authority.bundle, pair)),
-        application: application.map(|pair| tls(&authority.bundle, pair)),
+    let member = leaf(certificate_name(surface), &published.member, desired)?;
+    let (operator, application) = match surface {
+        Surface::Client => (
+            leaf("operator", &published.operator, subjects::operator(life))?,
+            leaf("client", &published.application, subjects::application(names, life))?,
+        ),
+        Surface::Peer => (None, None),
+    };
+    Ok(member.map(|member| CertificateSet {
+        member,
+        operator,
+        application,
+        files: Data::new(),
     }))
 }
 
-fn certificate_name(surface: Surface) -> &'static str {
-    match surface {
-        Surface::Client => "server",
-        Surface::Peer => "peer",
-    }
-}
-
-/// Returns the client certificates of the operator and of applications.
-async fn client_certificates(
-    manager: &mut CertificateManager<'_>,
-    surface: Surface,
-    authority: &StoredAuthority,
-) -> Result<(Option<Pair>, Option<Pair>), CertificatesError> {
-    if surface == Surface::Peer {
-        return Ok((None, None));
-    }
-    let life = manager.leaf_life(surface);
-    let name = manager.names.operator_secret();
-    let operator = leaf(manager, &name, "operator", &subjects::operator(life), authority).await?;
-    let application = application_certificate(manager, authority).await?;
-    Ok((operator, application))
-}
-
-/// Returns the client certificate for applications. The module `application` stores it together with the endpoints.
-async fn application_certificate(
-    manager: &mut CertificateManager<'_>,
-    authority: &StoredAuthority,
-) -> Result<Option<Pair>, CertificatesError> {
-    let desired = subjects::application(&manager.names, manager.leaf_life(Surface::Client));
-    let stored = match manager.secrets.find(&manager.names.application_secret()).await? {
-        SecretLookup::Owned(secret) => pair_in(&secret),
-        SecretLookup::Absent => None,
-        // `application` reports the problem.
-        SecretLookup::Foreign(_) => return Ok(None),
-    };
-    renewed_if_needed(manager, "client", stored, &desired, authority)
-}
-
+/// Creates the CA, or advances its rotation.
 async fn authority(
     manager: &mut CertificateManager<'_>,
     surface: Surface,
+    published: &Published,
 ) -> Result<Option<StoredAuthority>, CertificatesError> {
     let name = manager.names.authority_secret(surface);
-    let desired = rotation(manager, surface);
-    match manager.secrets.find(&name).await? {
-        SecretLookup::Absent => {
-            let stored = pki::first_authority(remaining_bundle(manager, surface).await?.as_deref(), &desired)?;
-            manager.secrets.ensure(&name, None, stored.to_data()).await?;
-            report_if_replaced(manager, surface, &name).await;
-            Ok(Some(stored))
+    let found = manager.find(&name).await?;
+    let before = found.data();
+    let mut desired = rotation(manager, surface);
+    let next = match before.as_ref().map(StoredAuthority::from_data) {
+        None => pki::first_authority(&desired)?,
+        Some(Ok(stored)) => {
+            probe_members(manager, surface, &stored, &mut desired).await?;
+            pki::advance(&stored, &desired)?.unwrap_or(stored)
         }
-        SecretLookup::Foreign(problem) => {
-            manager.problems.push(problem);
-            Ok(None)
+        Some(Err(flaw)) => {
+            manager.problem("CertificateAuthorityUnreadable", unreadable(&name, &flaw));
+            return Ok(None);
         }
-        SecretLookup::Owned(secret) => match StoredAuthority::from_data(&crate::kube::secrets::data_of(&secret)) {
-            Ok(stored) => {
-                let next = pki::advance(&stored, &desired)?;
-                let stored = next.unwrap_or(stored);
-                manager.secrets.ensure(&name, Some(&secret), stored.to_data()).await?;
-                Ok(Some(stored))
-            }
-            Err(flaw) => {
-                manager.problem("CertificateAuthorityUnreadable", unreadable(&name, &flaw));
-                Ok(None)
-            }
-        },
+    };
+    // Nobody mounts this bundle. The clients' certificates are checked when it is passed on to the members.
+    let dependents = Dependents {
+        has_unconfirmed_members: !desired.all_show_next,
+        has_retained_volumes: has_retained_volumes(manager.observed),
+        ..published.dependents(&[&published.member])
+    };
+    let is_new = before.is_none();
+    let approved = manager.approve(&name, &before.unwrap_or_default(), next.to_data(), &dependents)?;
+    if !manager.write(&name, &found, &approved).await? {
+        return Ok(None);
     }
+    if is_new {
+        report_if_replaced(manager, surface, &name).await;
+    }
+    Ok(Some(next))
+}
+
+/// Finds out whether all members trust the next CA, or present a certificate of the new one.
+async fn probe_members(
+    manager: &mut CertificateManager<'_>,
+    surface: Surface,
+    stored: &StoredAuthority,
+    rotation: &mut AuthorityRotation,
+) -> Result<(), CertificatesError> {
+    match (stored.step, &stored.probe) {
+        (RotationStep::Bundled, Some(probe)) => {
+            let probes = [tls(&stored.bundle, probe.clone())];
+            rotation.all_trust_next = members::follow(manager, surface, &probes, stored.since).await;
+        }
+        (RotationStep::Signed, _) => {
+            let probe = issue(&stored.signing, &rotation.probe, manager.now)?;
+            let probes = [tls(&stored.signing.certificate, probe)];
+            rotation.all_show_next = members::follow(manager, surface, &probes, stored.since).await;
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+fn has_retained_volumes(observed: &Observed) -> bool {
+    let mut others = observed.kept.iter().chain(&observed.left_claims);
+    observed.cluster.spec.storage.retention.when_deleted != WhenGone::Delete
+        || others.any(|claim| claim.owner_references().is_empty())
 }
 
 fn authority_name(surface: Surface) -> String {
@@ -113,11 +116,11 @@ fn authority_name(surface: Surface) -> String {
 
 async fn report_if_replaced(manager: &CertificateManager<'_>, surface: Surface, secret: &str) {
     let (cluster, name) = (manager.cluster, authority_name(surface));
-    if !cluster
-        .status
-        .iter()
-        .any(|status| status.certificates.iter().any(|one| one.name == name))
-    {
+    let mut known = cluster.status.iter().flat_map(|status| &status.certificates);
+    let observed = manager.observed;
+    let has_old_volumes = !observed.left_claims.is_empty() || !observed.kept.is_empty();
+    let is_created_again = has_old_volumes && observed.cluster_id().is_none();
+    if !is_created_again && !known.any(|certificate| certificate.name == name) {
         return;
     }
     let consequence = match surface {
@@ -140,32 +143,15 @@ fn unreadable(name: &str, flaw: &pki::Flaw) -> String {
     format!("the CA in Secret {name} cannot be read: {flaw}. Restore the Secret, or delete it to rotate to a new CA")
 }
 
-/// Returns the CA certificates that members still trust although the CA's Secret is gone.
-async fn remaining_bundle(
-    manager: &CertificateManager<'_>,
-    surface: Surface,
-) -> Result<Option<String>, CertificatesError> {
-    Ok(
-        match manager.secrets.find(&manager.names.member_secret(surface)).await? {
-            SecretLookup::Owned(secret) => text(&secret, "ca.crt"),
-            _ => None,
-        },
-    )
-}
-
 fn rotation(manager: &CertificateManager<'_>, surface: Surface) -> AuthorityRotation {
-    let (all_trust_next, all_show_next) = match surface {
-        Surface::Client => (manager.trust.client_trusts_next, manager.trust.members_show_next_client),
-        Surface::Peer => (manager.trust.peers_trust_next, manager.trust.members_show_next_peer),
-    };
     AuthorityRotation {
         name: format!("{} {} CA", manager.names.cluster, surface.word()),
         life: manager.authority_life(surface),
         requested: manager.source(surface).ca_rotation.clone(),
         overlap: manager.context.settings.authority_overlap,
         probe: probing(manager, surface),
-        all_trust_next,
-        all_show_next,
+        all_trust_next: false,
+        all_show_next: false,
         now: manager.now,
     }
 }
@@ -180,31 +166,6 @@ fn probing(manager: &CertificateManager<'_>, surface: Surface) -> Leaf {
     }
 }
 
-/// Ensures that the Secret contains a valid leaf certificate.
-async fn leaf(
-    manager: &mut CertificateManager<'_>,
-    name: &str,
-    certificate_name: &str,
-    desired: &Leaf,
-    authority: &StoredAuthority,
-) -> Result<Option<Pair>, CertificatesError> {
-    let before = match manager.secrets.find(name).await? {
-        SecretLookup::Foreign(problem) => {
-            manager.problems.push(problem);
-            return Ok(None);
-        }
-        SecretLookup::Owned(secret) => Some(*secret),
-        SecretLookup::Absent => None,
-    };
-    let stored = before.as_ref().and_then(pair_in);
-    let Some(pair) = renewed_if_needed(manager, certificate_name, stored, desired, authority)? else {
-        return Ok(None);
-    };
-    let data = super::application::data(&tls(&authority.bundle, pair.clone()));
-    manager.secrets.ensure(name, before.as_ref(), data).await?;
-    Ok(Some(pair))
-}
-
 /// Returns the stored leaf if it is still valid and as desired, or else a new one.
 fn renewed_if_needed(
     manager: &mut CertificateManager<'_>,
@@ -212,7 +173,7 @@ fn renewed_if_needed(
     stored: Option<Pair>,
     desired: &Leaf,
     authority: &StoredAuthority,
-) -> Result<Option<Pair>, CertificatesError> {
+) -> Result<Option<ClientTls>, CertificatesError> {
     let good = |pair: &Pair| pki::is_issued_by(pair, &authority.signing, manager.now);
     let pair = match stored {
         Some(pair) if !needs_renewal(desired, Some(&pair), &authority.signing, manager.now) => pair,
@@ -223,8 +184,7 @@ fn renewed_if_needed(
         }
         _ => issue(&authority.signing, desired, manager.now)?,
     };
-    manager.note(certificate_name, &pair, RotationStep::Steady);
-    Ok(Some(pair))
+    Ok(Some(tls(&authority.bundle, pair)))
 }
 
 fn lost(certificate_name: &str) -> String {
@@ -232,19 +192,6 @@ fn lost(certificate_name: &str) -> String {
         "the certificate {certificate_name} cannot be issued, because the key of its CA was lost. It will be issued by \
         the next CA"
     )
-}
-
-fn probe(authority: &StoredAuthority, current: &Pair) -> Option<ClientTls> {
-    match authority.step {
-        RotationStep::Steady => None,
-        RotationStep::Bundled => authority.probe.clone().map(|pair| tls(&authority.bundle, pair)),
-        RotationStep::Signed => Some(tls(&authority.signing.certificate, current.clone())),
-    }
-}
-
-fn presented_ca(authority: &StoredAuthority) -> Option<String> {
-    let read = facts(&authority.signing.certificate).ok()?;
-    (authority.step == RotationStep::Signed).then_some(read.fingerprint)
 }
 
 pub(super) fn tls(authorities: &str, pair: Pair) -> ClientTls {
@@ -255,9 +202,9 @@ pub(super) fn tls(authorities: &str, pair: Pair) -> ClientTls {
     }
 }
 
-pub(super) fn pair_in(secret: &k8s_openapi::api::core::v1::Secret) -> Option<Pair> {
-    Some(Pair {
-        certificate: text(secret, "tls.crt")?,
-        key: text(secret, "tls.key")?,
-    })
+pub(super) fn pair_of(tls: &ClientTls) -> Pair {
+    Pair {
+        certificate: tls.certificate.clone(),
+        key: tls.key.clone(),
+    }
 }

@@ -2,11 +2,11 @@
 
 use k8s_openapi::api::core::v1::Secret;
 
+use super::CertificateSet;
 use super::manager::CertificateManager;
-use super::operator::{pair_in, tls};
-use super::{SurfaceCertificates, SurfaceResult};
+use super::operator::tls;
 use crate::error::CertificatesError;
-use crate::kube::secrets::text;
+use crate::kube::secrets::{Data, data_of, text};
 use crate::names::Surface;
 use taffrail_etcd_client::ClientTls;
 use taffrail_pki::{CertificateUse, Flaw, Pair, RotationStep, check};
@@ -14,7 +14,7 @@ use taffrail_pki::{CertificateUse, Flaw, Pair, RotationStep, check};
 pub(super) async fn reconcile(
     manager: &mut CertificateManager<'_>,
     surface: Surface,
-) -> Result<Option<SurfaceResult>, CertificatesError> {
+) -> Result<Option<CertificateSet>, CertificatesError> {
     let Some(secrets) = manager.source(surface).secrets.clone() else {
         manager.problem(
             "SecretsNotConfigured",
@@ -53,13 +53,14 @@ pub(super) struct ProvidedSecret {
     pub name: String,
     pub authorities: String,
     pub pair: Pair,
+    pub files: Data,
 }
 
 async fn provided(
     manager: &mut CertificateManager<'_>,
     name: &str,
 ) -> Result<Option<ProvidedSecret>, CertificatesError> {
-    let Some(secret) = manager.secrets.read(name).await? else {
+    let Some(secret) = manager.read(name).await? else {
         manager.problem(
             "SecretMissing",
             format!("Secret {name} does not exist: create it with ca.crt, tls.crt and tls.key"),
@@ -84,18 +85,22 @@ pub(super) fn read(manager: &mut CertificateManager<'_>, name: &str, secret: &Se
     Some(ProvidedSecret {
         name: name.into(),
         authorities: text(secret, "ca.crt")?,
-        pair: pair_in(secret)?,
+        pair: Pair {
+            certificate: text(secret, "tls.crt")?,
+            key: text(secret, "tls.key")?,
+        },
+        files: data_of(secret),
     })
 }
 
 /// Members use one certificate both as server and as client towards their peers.
-pub(super) fn peers(manager: &mut CertificateManager<'_>, server: &ProvidedSecret) -> Option<SurfaceResult> {
+pub(super) fn peers(manager: &mut CertificateManager<'_>, server: &ProvidedSecret) -> Option<CertificateSet> {
     note(manager, "peer", server);
     let both = [CertificateUse::Server(manager.member_hosts()), CertificateUse::Client];
     let good = both
         .iter()
         .all(|what| validate(manager, server, &server.authorities, what));
-    good.then(|| surface_result(server, None, None))
+    good.then(|| certificate_set(server, None, None))
 }
 
 /// Members present `server` and trust the CA of `operator`. The operator and applications present their own
@@ -105,7 +110,7 @@ pub(super) fn clients(
     server: &ProvidedSecret,
     operator: &ProvidedSecret,
     application: &ProvidedSecret,
-) -> Option<SurfaceResult> {
+) -> Option<CertificateSet> {
     note(manager, "server", server);
     note(manager, "operator", operator);
     note(manager, "client", application);
@@ -115,28 +120,24 @@ pub(super) fn clients(
         & (operator.name == application.name
             || validate(manager, application, &server.authorities, &CertificateUse::Client));
     let shown = |provided: &ProvidedSecret| Some(tls(&provided.authorities, provided.pair.clone()));
-    good.then(|| surface_result(server, shown(operator), shown(application)))
+    good.then(|| certificate_set(server, shown(operator), shown(application)))
 }
 
-fn surface_result(
+fn certificate_set(
     server: &ProvidedSecret,
-    operator_tls: Option<ClientTls>,
+    operator: Option<ClientTls>,
     application: Option<ClientTls>,
-) -> SurfaceResult {
-    SurfaceResult {
-        certificates: SurfaceCertificates {
-            secret: server.name.clone(),
-            probe: None,
-            presented_ca: None,
-            bundled_since: None,
-        },
-        operator_tls,
+) -> CertificateSet {
+    CertificateSet {
+        member: tls(&server.authorities, server.pair.clone()),
+        files: server.files.clone(),
+        operator,
         application,
     }
 }
 
 fn note(manager: &mut CertificateManager<'_>, certificate_name: &str, provided: &ProvidedSecret) {
-    manager.note(certificate_name, &provided.pair, RotationStep::Steady);
+    manager.note(certificate_name, &provided.pair.certificate, RotationStep::Steady);
 }
 
 fn validate(

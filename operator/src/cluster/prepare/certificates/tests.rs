@@ -3,8 +3,11 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
+use taffrail_crds::EtcdCluster;
 
 use super::*;
+use crate::cluster::observe::Objects;
+use crate::names::ObjectNames;
 use crate::state::context::{OperatorSettings, Outlets};
 use crate::testing::{ApiServer, FakeAuth, cluster};
 use taffrail_pki::{CertificateUse, Leaf, Pair, check, create_authority, issue};
@@ -16,7 +19,6 @@ struct World {
     api_server: ApiServer,
     clock: Arc<Mutex<Timestamp>>,
     cluster: EtcdCluster,
-    trust: Trust,
 }
 
 impl World {
@@ -28,7 +30,6 @@ impl World {
             api_server: ApiServer::default(),
             clock,
             cluster,
-            trust: Trust::default(),
         }
     }
 
@@ -52,8 +53,13 @@ impl World {
         *clock += DAY * i32::try_from(days).unwrap();
     }
 
+    fn observed(&self) -> Observed {
+        let names = ObjectNames::of(&self.cluster, "cluster.local");
+        Observed::of(Arc::new(self.cluster.clone()), names, self.now(), Objects::default())
+    }
+
     async fn reconcile(&self) -> Certificates {
-        reconcile(&self.context(), &self.cluster, &self.trust).await.unwrap()
+        reconcile(&self.context(), &self.observed()).await.unwrap()
     }
 
     fn pair(&self, secret: &str) -> Pair {
@@ -138,7 +144,7 @@ async fn crash_at_any_write_leads_to_the_same_secrets() {
         let world = World::new(json!({}));
         world.api_server.fail_after(Some(crash));
         assert!(
-            reconcile(&world.context(), &world.cluster, &world.trust).await.is_err(),
+            reasons(&world.reconcile().await).contains(&"CertificateUpdateFailed"),
             "{crash}"
         );
         let authority = world
@@ -176,65 +182,6 @@ async fn leaves_are_renewed_after_two_thirds_without_a_new_authority() {
 }
 
 #[tokio::test]
-async fn rotation_waits_for_members_and_leaves_only_the_new_authority() {
-    let mut world = World::new(json!({}));
-    world.reconcile().await;
-    let old = world.pair("a-client-ca");
-    world.cluster.spec.tls.client.ca_rotation = Some("1".into());
-    let bundled = world.reconcile().await.client.unwrap();
-    let bundle = world.authorities("a-server");
-    assert!(bundled.probe.is_some() && bundled.presented_ca.is_none());
-    world.pass(3);
-    world.reconcile().await;
-    assert_eq!(
-        world.pair("a-client-ca"),
-        old,
-        "members have not confirmed that they trust the next one"
-    );
-    world.trust = Trust {
-        client_trusts_next: true,
-        ..Trust::default()
-    };
-    let signed = world.reconcile().await.client.unwrap();
-    assert!(signed.presented_ca.is_some());
-    assert_eq!(
-        world.authorities("a-server"),
-        bundle,
-        "new certificates require no restart of members"
-    );
-    let probe = signed.probe.unwrap();
-    check(
-        &world.pair("a-server"),
-        &probe.authorities,
-        &CertificateUse::Client,
-        world.now(),
-    )
-    .unwrap();
-    world.trust = Trust {
-        members_show_next_client: true,
-        ..Trust::default()
-    };
-    world.pass(2);
-    let done = world.reconcile().await;
-    assert!(done.statuses.iter().all(|status| status.rotation.is_none()));
-    assert_eq!(world.authorities("a-server"), world.pair("a-client-ca").certificate);
-    assert_ne!(world.pair("a-client-ca"), old);
-    assert_eq!(reasons(&done), [""; 0]);
-}
-
-#[tokio::test]
-async fn deleted_authority_is_replaced_without_breaking_trust() {
-    let world = World::new(json!({}));
-    world.reconcile().await;
-    let (leaf, ca) = (world.pair("a-peer"), world.authorities("a-peer"));
-    world.api_server.remove_secret("a-peer-ca");
-    let after = world.reconcile().await;
-    assert_eq!(world.pair("a-peer"), leaf);
-    assert!(world.authorities("a-peer").contains(ca.trim()));
-    assert!(after.peer.unwrap().probe.is_some() && after.problems.is_empty());
-}
-
-#[tokio::test]
 async fn foreign_secrets_are_reported_and_left_alone() {
     for name in ["a-client-ca", "a-server", "a-peer", "a-operator", "a-client"] {
         let world = World::new(json!({}));
@@ -249,7 +196,7 @@ async fn foreign_secrets_are_reported_and_left_alone() {
 async fn connection_secret_has_endpoints_without_tls() {
     let world = World::new(json!({"client": {"mode": "Disabled"}, "peer": {"mode": "Disabled"}}));
     let all = world.reconcile().await;
-    assert!(all.client.is_none() && all.peer.is_none() && all.operator_tls.is_none() && all.problems.is_empty());
+    assert!(all.are_mountable && all.operator_tls.is_none() && all.problems.is_empty());
     let secret = world.api_server.secret("a-client");
     assert_eq!(secret.keys().collect::<Vec<_>>(), ["endpoints"]);
 }
@@ -304,7 +251,7 @@ async fn problems_of_provided_secrets_are_reported() {
         let all = world.reconcile().await;
         assert_eq!(reasons(&all), expected);
         assert_eq!(
-            all.client.is_some() && all.operator_tls.is_some(),
+            all.are_mountable && all.operator_tls.is_some(),
             expected.is_empty(),
             "an invalid certificate is never published"
         );
@@ -340,7 +287,6 @@ async fn certificates_of_cert_manager_are_requested_and_awaited() {
     put(&world, "a-client-issued", &ca, &Leaf::client("a-client", life), &ca);
     let all = world.reconcile().await;
     assert_eq!(reasons(&all), [""; 0]);
-    assert_eq!(all.client.unwrap().secret, "a-server");
     assert_eq!(world.pair("a-server"), world.pair("a-server-issued"));
     assert_eq!(world.pair("a-client"), world.pair("a-client-issued"));
 }
@@ -350,9 +296,9 @@ async fn new_authority_is_reported_unless_it_is_the_first() {
     let mut world = World::new(json!({}));
     let mut context = world.context();
     context.outlets.events = crate::kube::events::EventRecorder::new(context.client.clone(), "test".into());
-    let secret = crate::names::ObjectNames::of(&world.cluster, "cluster.local").authority_secret(Surface::Client);
+    let secret = ObjectNames::of(&world.cluster, "cluster.local").authority_secret(Surface::Client);
     for expected in [0, 1] {
-        let certificates = reconcile(&context, &world.cluster, &world.trust).await.unwrap();
+        let certificates = reconcile(&context, &world.observed()).await.unwrap();
         world.cluster.status.get_or_insert_default().certificates = certificates.statuses;
         let requests = world.api_server.requests();
         assert_eq!(

@@ -1,0 +1,1 @@
+admissionPolicy: {enabled: true, imagePrefixes: ["registry.k8s.io/etcd:"], serviceAccounts: [backups]}
