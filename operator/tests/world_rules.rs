@@ -1,6 +1,7 @@
 //! Tests the simulation itself: it must follow the rules of Kubernetes and etcd for its results to mean anything.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod start_model;
 mod world;
 
 use std::sync::Arc;

@@ -58,7 +58,7 @@ impl ApiRequest {
             accept: header("accept"),
             body: match bytes.is_empty() {
                 true => Value::Null,
-                false => serde_json::from_slice(&bytes).expect("JSON"),
+                false => String::from_utf8_lossy(&bytes).parse().expect("JSON"),
             },
             method: parts.method,
         })
@@ -195,7 +195,9 @@ impl ApiRequest {
             format!("{}List", kind.kind)
         };
         let meta = json!({"resourceVersion": store.revision.to_string()});
-        Ok(json!({"apiVersion": api_version, "kind": name, "metadata": meta, "items": items}))
+        let mut list = json!({"apiVersion": api_version, "kind": name, "metadata": meta});
+        list["items"] = Value::Array(items);
+        Ok(list)
     }
 
     fn is_partial(&self) -> bool {
@@ -218,6 +220,6 @@ pub fn reply(answer: Result<Value, Refusal>) -> Response<Body> {
     let response = Response::builder()
         .status(code)
         .header("content-type", "application/json");
-    let body = Body::from(serde_json::to_vec(&body).expect("JSON"));
+    let body = Body::from(body.to_string().into_bytes());
     response.body(body).expect("a response")
 }

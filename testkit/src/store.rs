@@ -287,11 +287,11 @@ fn set(object: &mut Value, field: &str, value: Option<&Value>) {
 }
 
 /// Returns everything but metadata and status: a change of it increments the generation.
-fn content(object: &Value) -> Value {
-    let mut content = object.clone();
-    set(&mut content, "metadata", None);
-    set(&mut content, "status", None);
-    content
+fn content(object: &Value) -> BTreeMap<&String, &Value> {
+    let fields = object.as_object().into_iter().flatten();
+    fields
+        .filter(|(name, _)| !matches!(name.as_str(), "metadata" | "status"))
+        .collect()
 }
 
 /// Returns the part of an applied object that field managers own.

@@ -57,7 +57,7 @@ fn empty_disk_of_any_member_loses_no_write() {
         for claim in healthy.names("PersistentVolumeClaim") {
             let session = healthy.fork();
             session.empty_volume(&claim);
-            session.minutes(3).await;
+            session.minutes(7).await;
             assert_eq!(members(3)(&session), Ok(()), "{claim}\n{}", session.trace());
             assert_eq!((session.etcd_clusters(), session.violations()), (1, vec![]), "{claim}");
         }

@@ -97,6 +97,7 @@ impl World {
     pub fn lose_node_of(&self, pod: &str) -> String {
         let node = self.fail_node_of(pod);
         for pod in self.all("Pod").iter().filter(|pod| pod["spec"]["nodeName"] == node) {
+            self.state().processes.remove(super::text(pod, "/metadata/uid"));
             self.delete("Pod", super::text(pod, "/metadata/name"));
         }
         node

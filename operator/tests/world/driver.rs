@@ -57,6 +57,8 @@ pub fn run(test: impl Future<Output = ()>) {
 pub struct OperatorInstance {
     pub fault_injector: Arc<FaultInjector>,
     pub context: Arc<Context>,
+    /// Saves time in long runs that are not about backups.
+    pub skips_finished_backups: bool,
     reconcile: Reconcile,
 }
 
@@ -82,6 +84,7 @@ impl OperatorInstance {
         Self {
             fault_injector,
             context: Arc::new(context),
+            skips_finished_backups: false,
             reconcile: reconcile.clone(),
         }
     }
@@ -130,6 +133,9 @@ impl OperatorInstance {
         reconcile: impl Fn(Arc<K>, Arc<Context>) -> BoxFuture<'static, Result<(), String>>,
     ) -> bool {
         let all = world.all(&K::kind(&())).into_iter();
+        let is_finished_backup =
+            |object: &Value| object["kind"] == "EtcdBackup" && object["status"]["phase"] == "Succeeded";
+        let all = all.filter(|object| !(self.skips_finished_backups && is_finished_backup(object)));
         let all = all.map(|object| serde_json::from_value::<K>(object).expect("as its type says"));
         for object in all.filter(so).collect::<Vec<_>>() {
             let name = object.meta().name.clone().unwrap_or_default();
@@ -465,10 +471,14 @@ async fn interleaved(world: &World, instances: &[OperatorInstance; 2], chance: &
 }
 
 /// Pseudorandom numbers (splitmix64).
-struct Random(u64);
+pub struct Random(pub u64);
 
 impl Random {
-    fn below(&mut self, bound: usize) -> usize {
+    pub fn pick<T, const COUNT: usize>(&mut self, choices: [T; COUNT]) -> T {
+        choices.into_iter().nth(self.below(COUNT)).expect("a choice")
+    }
+
+    pub fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -6,12 +6,13 @@ use super::World;
 use super::api::{Key, kind_named};
 
 /// Kinds in the order in which they are restored.
-const KINDS: [&str; 7] = [
+const KINDS: [&str; 8] = [
     "PersistentVolumeClaim",
     "Secret",
     "Pod",
     "EtcdCluster",
     "EtcdMember",
+    "EtcdRollback",
     "PodDisruptionBudget",
     "Service",
 ];

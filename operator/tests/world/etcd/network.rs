@@ -38,8 +38,19 @@ pub fn reaches(state: &State, from: &Process, to: &Process) -> bool {
         .unwrap_or_default();
     !isolated.contains(&from.pod.name)
         && !isolated.contains(&to.pod.name)
+        && !has_new_directory(state, from)
         && resolves(state, &url, to)
         && handshake::peers(state, from, to, (&url, host_of(&url))).is_ok()
+}
+
+/// Taffrail ignores a member that ran with another data directory before. That member runs, but answers no client.
+pub fn has_new_directory(state: &State, process: &Process) -> bool {
+    let member = state.histories[process.history].members.get(&process.member_id);
+    let known = member
+        .and_then(|member| member.incarnation)
+        .filter(|_| !process.is_stock);
+    let data = state.disks[&process.disk].data.as_ref();
+    known.zip(data).is_some_and(|(known, data)| known != data.incarnation)
 }
 
 pub fn host_of(url: &str) -> &str {

@@ -49,7 +49,7 @@ pub fn start(
 }
 
 /// Returns the error with which a member exits when a peer notices that its volume was emptied or reverted. Only the
-/// leader to which it acknowledged the missing entries notices. Taffrail's peers also recognize a new data directory.
+/// leader to which it acknowledged the missing entries notices.
 pub fn lost_data_error(state: &State, process: &Process) -> Option<String> {
     let history = &state.histories[process.history];
     let member = history.members.get(&process.member_id)?;
@@ -64,8 +64,7 @@ pub fn lost_data_error(state: &State, process: &Process) -> Option<String> {
             )
         });
     }
-    let is_new = member.incarnation.is_some_and(|known| known != data.incarnation);
-    let witness = leader.or_else(|| history.members.keys().copied().find(|id| is_new && reaches(id)))?;
+    let witness = leader?;
     Some(format!(
         "member {witness:016x} knows this member with other data: the data directory was lost, replaced or put back to \
          an older copy. Remove this member from the cluster and add it again empty"

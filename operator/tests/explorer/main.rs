@@ -1,0 +1,39 @@
+//! The explorer: searches random sequences of faults and changes for one in which the operator loses data, takes away a
+//! quorum, gets stuck or reports a wrong status. docs/explorer.md describes how to run it.
+
+#[path = "../world/mod.rs"]
+mod world;
+
+mod case;
+mod events;
+mod kubectl;
+mod oracles;
+mod random_planner;
+mod search;
+mod self_tests;
+mod simulation;
+mod start;
+mod trace;
+
+use case::ALL_KINDS;
+use search::{search, seeds};
+use simulation::PRODUCTION;
+use world::run;
+
+#[test]
+#[ignore = "finds sequences from which the operator does not recover yet"]
+fn random_events_violate_no_oracle() {
+    run(search(seeds(0..8), ALL_KINDS, PRODUCTION, |_| {}));
+}
+
+#[test]
+fn seeds_that_once_failed_pass() {
+    let lines = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#'));
+    let seeds = lines.filter_map(|line| line.split_whitespace().next());
+    run(search(
+        seeds.map(|seed| seed.parse().expect("a seed")),
+        ALL_KINDS,
+        PRODUCTION,
+        |_| {},
+    ));
+}
