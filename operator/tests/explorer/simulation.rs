@@ -198,7 +198,15 @@ impl Simulation {
         let mut followed = BTreeSet::new();
         while !self.becomes_ready().await? {
             let advice = kubectl::advice(&self.world.state());
-            let command = advice.into_iter().find(|command| !followed.contains(command));
+            // A command that did not help is tried with another value only after the other commands.
+            let attempts = |command: &String| {
+                let is_similar = |earlier: &&String| earlier.split('=').next() == command.split('=').next();
+                followed.iter().filter(is_similar).count()
+            };
+            let command = advice
+                .into_iter()
+                .filter(|command| !followed.contains(command))
+                .min_by_key(attempts);
             let Some(command) = command.filter(|_| followed.len() < COMMANDS_MAX) else {
                 let doing = text(oracles::cluster(&self.world.state()), "/status/doing").to_owned();
                 return Oracle::Liveness.violated(format!("not Ready after {} commands: {doing}", followed.len()));

@@ -7,7 +7,7 @@ mod simulated;
 use taffrail_e2e::{program, wait};
 use taffrail_etcd_client::{Etcd, EtcdError, EtcdSession};
 
-use Expected::{Exits, Ignored, Serves};
+use Expected::{Exits, Serves, Silent};
 use real::Real;
 use simulated::Simulated;
 
@@ -18,8 +18,8 @@ enum Expected {
     /// In a cluster of this size.
     Serves(usize),
     Exits(&'static str),
-    /// It runs, but its peers do not let it take part.
-    Ignored,
+    /// It runs, but finds no leader that lets it take part.
+    Silent,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,7 @@ async fn outcome(members: &mut impl Members, member: usize) -> Result<usize, Str
 }
 
 /// The first member accepts connections, but answers nothing. It exits only if it learns that its peers refuse it.
-async fn assert_ignored(members: &mut impl Members) {
+async fn assert_silent(members: &mut impl Members) {
     wait::until("a request to time out", async || {
         if let Some(output) = members.poll(0) {
             assert!(output.contains(OTHER_DATA), "{output}");
@@ -117,7 +117,7 @@ async fn check_starts(mut members: impl Members, is_stock: bool) {
         let lost = Exits("Was the raft log corrupted, truncated, or lost?");
         (lost, lost, Serves(3))
     } else {
-        (Exits(OTHER_DATA), Ignored, Ignored)
+        (Exits(OTHER_DATA), Silent, Silent)
     };
     // For stock etcd, it is a race whether running peers reach the member before it serves alone.
     let peers_of_bootstrap = if is_stock { Peers::Stopped } else { Peers::Unchanged };
@@ -143,6 +143,7 @@ async fn check_starts(mut members: impl Members, is_stock: bool) {
         (Volume::Empty, "existing", 3, Peers::Restarted, empty_with_new_leader),
         (Volume::Older, "existing", 1, Peers::Restarted, Serves(3)),
         (Volume::Empty, "new", 1, peers_of_bootstrap, Serves(1)),
+        (Volume::Older, "existing", 1, Peers::Stopped, Silent),
     ];
     for row @ (volume, state, listed, peers, expected) in rows {
         if !matches!(peers, Peers::Unchanged) {
@@ -162,7 +163,7 @@ async fn check_starts(mut members: impl Members, is_stock: bool) {
                     "{row:?}: {found:?}"
                 );
             }
-            Ignored => assert_ignored(&mut members).await,
+            Silent => assert_silent(&mut members).await,
             Serves(size) => {
                 assert_eq!(outcome(&mut members, 0).await, Ok(size), "{row:?}");
                 let after = members.client().facts(&members.session(0)).await.unwrap();

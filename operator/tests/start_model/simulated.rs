@@ -49,7 +49,8 @@ impl Members for Simulated {
     }
 
     fn kill(&mut self, member: usize) {
-        self.world.delete("Pod", &format!("m{member}"));
+        let key = Key::new("Pod", "default", &format!("m{member}"));
+        self.world.state().api.forget(&key);
         self.world.tick();
     }
 

@@ -12,7 +12,7 @@ use taffrail_etcd_client::{
 
 use super::super::kubelet::{Process, adopter};
 use super::super::{Cut, FaultInjector, State, World, invariants};
-use super::network::{has_new_directory, host_of, in_touch, running};
+use super::network::{host_of, in_touch, running};
 use super::raft::has_quorum;
 use super::{changes, handshake};
 
@@ -98,7 +98,7 @@ fn process_at(state: &State, at: &Endpoint) -> Answer<Process> {
     let history = &state.histories[process.history];
     let is_alone = running(state, process.history).len() < history.members.len();
     let is_busy = state.controls.busy_leader && is_alone && history.leader == Some(process.member_id);
-    if is_busy || has_new_directory(state, &process) || state.controls.isolated.contains(&process.pod.name) {
+    if is_busy || state.controls.isolated.contains(&process.pod.name) {
         Err(EtcdError::TimedOut(5))
     } else {
         Ok(process)
@@ -108,6 +108,9 @@ fn process_at(state: &State, at: &Endpoint) -> Answer<Process> {
 /// Returns the member at an address if the TLS handshake succeeds in both directions.
 fn connected(state: &State, tls: Option<&ClientTls>, at: &Endpoint) -> Answer<Process> {
     let process = process_at(state, at)?;
+    if !process.accepts_clients && !at.url.ends_with(":2380") {
+        return Err(EtcdError::TimedOut(5));
+    }
     let side = if at.url.ends_with(":2380") {
         handshake::served_to_peers(state, &process)
     } else {

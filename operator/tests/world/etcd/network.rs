@@ -43,8 +43,8 @@ pub fn reaches(state: &State, from: &Process, to: &Process) -> bool {
         && handshake::peers(state, from, to, (&url, host_of(&url))).is_ok()
 }
 
-/// Taffrail ignores a member that ran with another data directory before. That member runs, but answers no client.
-pub fn has_new_directory(state: &State, process: &Process) -> bool {
+/// Taffrail ignores a member that ran with another data directory before.
+fn has_new_directory(state: &State, process: &Process) -> bool {
     let member = state.histories[process.history].members.get(&process.member_id);
     let known = member
         .and_then(|member| member.incarnation)

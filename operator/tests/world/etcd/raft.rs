@@ -131,7 +131,13 @@ fn replicate(state: &mut State, history: usize) {
             .slow_until
             .get(&process.pod.name)
             .is_some_and(|tick| state.ticks < *tick);
-        if slow || !in_touch(state, &process, leader) {
+        if !in_touch(state, &process, leader) {
+            continue;
+        }
+        for stored in state.processes.values_mut().filter(|stored| stored.pod == process.pod) {
+            stored.accepts_clients = true;
+        }
+        if slow {
             continue;
         }
         let held = entries(state, &process);

@@ -36,6 +36,8 @@ pub struct Process {
     pub version: String,
     /// The image is stock etcd, not Taffrail.
     pub is_stock: bool,
+    /// Clients wait until the process has had a leader once.
+    pub accepts_clients: bool,
     /// Tick at which it was started.
     pub since: u64,
     /// PEM, read once at the start.

@@ -186,6 +186,7 @@ fn run(state: &mut State, key: &Key, pod: &Value, flags: Flags, ip: String) -> R
     let peer_authorities = flags.file(state, "peer-trusted-ca-file");
     let process = Process {
         is_stock: !image.contains("taffrail"),
+        accepts_clients: state.ready_outside.is_some(),
         pod: key.clone(),
         flags,
         ip,
