@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use jiff::Timestamp;
-use serde_json::json;
+use serde_json::{Value, json};
 use taffrail_crds::{RECOVER_FROM, ROLL_BACK_TO};
 use taffrail_plugin::args::{Arguments, Command};
 use taffrail_plugin::session::{Screen, Session};
@@ -90,11 +90,11 @@ impl Simulation {
             }
             "patch" => {
                 let patch = rest.concat();
-                let patch = serde_json::from_str(patch.split('\'').nth(1).unwrap_or_default());
-                state
-                    .api
-                    .merge(&key, &patch.map_err(|error| error.to_string())?, false)
-                    .map(drop)
+                let patch = patch.split('\'').nth(1).unwrap_or_default();
+                let patch: Value = serde_json::from_str(patch).map_err(|error| error.to_string())?;
+                self.consent
+                    .allow_rollback(&state, text(&patch, "/spec/bootstrap/restore/source/backupName"));
+                state.api.merge(&key, &patch, false).map(drop)
             }
             "delete" => {
                 let deletion = Deletion {
