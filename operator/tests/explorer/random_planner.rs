@@ -109,7 +109,8 @@ fn safety_check_alone_prevents_data_loss() {
     };
     let faults: [Kind; 3] = [disk_fault, node_fault, pod_fault];
     let mut applied = 0;
-    run(search(seeds(1..3), &faults, subject, |trace| {
+    // These seeds lose data if the check approves everything.
+    run(search(seeds(6..8), &faults, subject, |trace| {
         applied += trace.matches(WHY).count()
     }));
     assert!(applied > 0, "no random step has reached the executor");
