@@ -29,7 +29,7 @@ async fn give_up(session: &Session, member: &str) {
 
 fn kept(session: &Session) -> Vec<String> {
     let is_kept = |name: &String| {
-        session.get("PersistentVolumeClaim", name).unwrap()["metadata"]["annotations"][KEPT].is_string()
+        session.get("PersistentVolumeClaim", name).expect("a claim")["metadata"]["annotations"][KEPT].is_string()
     };
     session
         .names("PersistentVolumeClaim")

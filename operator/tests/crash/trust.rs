@@ -20,13 +20,13 @@ pub const STOCK: &str = "image: 'registry.k8s.io/etcd:v3.6.5', version: 3.6.5";
 
 fn entry(world: &World, secret: &str, key: &str) -> String {
     let value = world.get("Secret", secret).unwrap_or_default()["data"][key].clone();
-    String::from_utf8(serde_json::from_value::<ByteString>(value).unwrap_or_default().0).unwrap()
+    String::from_utf8(serde_json::from_value::<ByteString>(value).unwrap_or_default().0).expect("text")
 }
 
 /// Puts certificates of a new CA into the Secrets `main-ROLE-SUFFIX`.
 fn provide(world: &World, suffix: &str) {
     let now = world.state().now;
-    let authority = create_authority(suffix, now, LIFE).unwrap();
+    let authority = create_authority(suffix, now, LIFE).expect("a CA");
     let member = Leaf::server("main", [format!("*.{DOMAIN}")], LIFE);
     let (root, application) = (Leaf::client("root", LIFE), Leaf::client("application", LIFE));
     for (role, leaf) in [
@@ -35,7 +35,10 @@ fn provide(world: &World, suffix: &str) {
         ("operator", &root),
         ("client", &application),
     ] {
-        let (name, pair) = (format!("main-{role}-{suffix}"), issue(&authority, leaf, now).unwrap());
+        let (name, pair) = (
+            format!("main-{role}-{suffix}"),
+            issue(&authority, leaf, now).expect("a certificate"),
+        );
         if world.get("Secret", &name).is_some() {
             world.delete("Secret", &name);
         }
