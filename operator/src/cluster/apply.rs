@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use taffrail_crds::{
     ACCEPT_DATA_LOSS, CLUSTER, CLUSTER_UID, EtcdCluster, EtcdClusterStatus, EtcdMember, GENERATION, KEPT, KEPT_SINCE,
-    RECOVER_FROM, RECOVERY, ROLE, RecoveryPhase, RecoveryStatus, RestorePhase, SWITCH,
+    POD_HASH, RECOVER_FROM, RECOVERY, ROLE, RecoveryPhase, RecoveryStatus, RestorePhase, SWITCH,
 };
 
 use super::desired::DesiredState;
@@ -330,7 +330,9 @@ impl StepExecutor<'_> {
         let restore = self.observed.restore_status();
         let restore = restore.ok_or_else(|| Error::Gone("status.restore".into()))?;
         let record = self.record(member)?;
-        let pod = resources::restore_pod(&self.desired.pods, record, restore, images);
+        let mut pod = resources::restore_pod(&self.desired.pods, record, restore, images);
+        pod.annotations_mut()
+            .insert(POD_HASH.into(), self.desired.pod_hash(record));
         create(&self.api(), &self.on_platform(pod)).await?;
         Ok(())
     }

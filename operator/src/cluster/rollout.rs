@@ -188,8 +188,12 @@ fn failure_on(observed: &Observed, desired: &DesiredState, member: &ObservedMemb
         .as_ref()
         .filter(|pod| desired.runs_declared_pod(member) && !pods::is_terminating(pod))?;
     let evidence = Evidence::of(observed, member);
-    let lacks_peers =
-        member.facts.is_ok() && observed.member_list.is_err() && observed.staying().any(|other| other.facts.is_err());
+    // A restarted member does not answer before it has a leader.
+    let lacks_peers = evidence.runs
+        && observed.member_list.is_err()
+        && observed
+            .staying()
+            .any(|other| other.name() != member.name() && other.was_voter() && other.facts.is_err());
     if evidence.is_in_use() || lacks_peers || member.data_loss.is_some() {
         return None;
     }

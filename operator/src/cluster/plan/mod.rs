@@ -156,7 +156,8 @@ fn by_rules(observed: &Observed, desired: &DesiredState) -> Vec<Plan> {
             Rule::Exclusive(rule) => match rule(observed, desired) {
                 Some(plan) if plan.phase != Phase::Running => {
                     // The status shows the first wait, and this one describes the whole cluster.
-                    plans.insert(if plan.acts() { plans.len() } else { 0 }, plan);
+                    let needs_person = plans.first().is_some_and(|first| first.phase == Phase::Invalid);
+                    plans.insert(if plan.acts() || needs_person { plans.len() } else { 0 }, plan);
                     break;
                 }
                 plan => plans.extend(plan),

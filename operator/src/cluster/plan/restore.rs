@@ -54,8 +54,29 @@ pub fn restore_first_volume(observed: &Observed, desired: &DesiredState) -> Opti
             clear(observed)
         };
     }
+    if let Some(pod) = observed
+        .restore_pod
+        .as_ref()
+        .filter(|pod| is_stuck_and_outdated(desired, pod))
+    {
+        return delete(pod, "the restore pod does not start, and the configuration has changed");
+    }
     // The volume must exist and be recorded first.
     (first.record.spec.volume_uid.is_some() && first.has_its_data()).then(|| run_restore(observed, restore, first))
+}
+
+fn is_stuck_and_outdated(desired: &DesiredState, pod: &Pod) -> bool {
+    let mut steps = pod
+        .status
+        .iter()
+        .flat_map(|status| status.init_container_statuses.iter().flatten());
+    let is_working = steps.any(|step| step.state.as_ref().is_some_and(|state| state.running.is_some()));
+    // Pods of earlier releases have no hash.
+    let is_outdated = match pods::hash_of(pod) {
+        "" => pods::why_unscheduled(pod).is_some(),
+        hash => !desired.is_declared(hash),
+    };
+    is_outdated && pods::phase(pod) == "Pending" && !is_working && !pods::is_terminating(pod)
 }
 
 /// Returns advice for a restored member that keeps crashing. A person decides, because the cause may be its

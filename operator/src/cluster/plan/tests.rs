@@ -344,6 +344,7 @@ fn healthy_member_stays_until_the_others_have_been_ready_for_a_while() {
 #[test]
 fn removal_that_waits_for_an_evicted_member_does_not_keep_it_from_starting() {
     let mut fixture = with_a_leaving_member(LeavingReason::Lost);
+    fixture.crash(2, 1);
     fixture.observed.members[1].pod = None;
     assert_eq!(
         fixture.step(),
@@ -391,6 +392,7 @@ fn leadership_is_transferred_before_the_leader_is_removed() {
 #[test]
 fn missing_pod_is_recreated_and_finished_pod_deleted() {
     let mut fixture = Fixture::of(3, 3);
+    fixture.crash(1, 0);
     pod_status(&mut fixture.observed.members[1]).phase = Some("Failed".into());
     assert!(matches!(fixture.step(), Step::DeletePod { pod, .. } if pod == "demo-1"));
     fixture.observed.members[1].pod = None;
@@ -429,7 +431,7 @@ fn crashing_member_is_replaced_unless_a_change_is_the_cause() {
     rolled.crash(1, 9);
     let plan = rolled.plan();
     assert!(
-        matches!(plan.step, Step::Wait(_)) && plan.why.contains("demo-1"),
+        matches!(&plan.step, Step::DeletePod { pod, .. } if pod == "demo-1") && !plan.is_restart(),
         "{plan:?}"
     );
     // The option is removed: the crashing member is updated immediately.
@@ -731,6 +733,7 @@ fn only_the_first_start_waits_for_certificates() {
     assert!(matches!(fixture.step(), Step::CreatePod { .. }));
     fixture.observed.members[0].record.spec.member_id = None;
     fixture.observed.members[0].facts = Err(EtcdError::Unreachable("the member never ran".into()));
+    fixture.without_quorum();
     fixture.change(|cluster| cluster.status.as_mut().unwrap().cluster_id = None);
     assert_eq!(fixture.plan().phase, Phase::Invalid);
 }
@@ -751,6 +754,7 @@ fn with_a_learner_that_does_not_start(declared: i32) -> Fixture {
     let mut fixture = Fixture::of(3, declared);
     fixture.observed.member_list.as_mut().unwrap().members[2].is_learner = true;
     fixture.crash(2, 0);
+    fixture.observed.members[2].record.status.get_or_insert_default().role = Some("learner".into());
     fixture
 }
 
@@ -759,6 +763,8 @@ fn failing_learner_does_not_block_its_fix() {
     let mut fixture = with_a_learner_that_does_not_start(3);
     assert!(matches!(fixture.step(), Step::Wait(_)));
     fixture.change(|cluster| cluster.spec.image = Some("one-that-is-there:1".into()));
+    assert_waits(&fixture, "the proven pod gets time to start");
+    fixture.away_since(2, "2026-01-01T00:08:00Z");
     assert!(matches!(fixture.step(), Step::DeletePod { pod, .. } if pod == "demo-2"));
     let mut undone = with_a_learner_that_does_not_start(2);
     assert_eq!(leaving(undone.step()), ("demo-2".into(), LeavingReason::ScaleIn));

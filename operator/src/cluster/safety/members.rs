@@ -34,8 +34,11 @@ pub fn stop(observed: &Observed, desired: &DesiredState, member: &ObservedMember
         return Ok(());
     }
     let is_unproven = (is_restart || desired.gets_declared_pod(member)) && desired.has_pending_rollout();
-    if !Evidence::of(observed, member).is_in_use() {
-        let is_needed = member.facts.is_ok() && observed.member_list.is_err();
+    let evidence = Evidence::of(observed, member);
+    if !evidence.is_in_use() {
+        // A restarted member does not answer before it has a leader.
+        let may_await_peers = evidence.runs && observed.members.len() > 1;
+        let is_needed = (member.facts.is_ok() || may_await_peers) && observed.member_list.is_err();
         return require(
             !(is_needed && is_unproven) || spec.repair.at_target_version,
             "UnprovenConfiguration",

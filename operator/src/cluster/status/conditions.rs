@@ -11,9 +11,10 @@ use super::{SecurityState, serves, space, summary};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::{Observed, ObservedMember};
 use crate::cluster::plan::{
-    Decision, PAUSED, Phase, Plan, Step, describe_adoption, is_outdated, is_quorum_lost, is_resizing,
+    Decision, PAUSED, Phase, Plan, Step, VOTER, describe_adoption, is_outdated, is_quorum_lost, is_resizing,
     recoverable_volumes, time_text, waiting_update,
 };
+use crate::kube::pods;
 use crate::problem::Problem;
 
 /// Seconds without a quorum after which the condition QuorumLost becomes true.
@@ -129,6 +130,13 @@ fn available(observed: &Observed, desired: &DesiredState, of: &Of) -> Condition 
         _ if desired.replicas == 0 && observed.cluster.spec.replicas == 0 => {
             of(kind, false, "Hibernated", "spec.replicas is 0")
         }
+        // The EtcdCluster was recreated, and has not adopted the running members or stored their cluster's ID yet.
+        _ if observed.cluster_id().is_none() && has_ready_voter(observed) => of(
+            kind,
+            true,
+            "MembersReady",
+            "members are ready, so the cluster has a quorum",
+        ),
         _ if observed.is_bootstrapping() => of(kind, false, "Bootstrapping", "the cluster is being bootstrapped"),
         Ok(_) => of(kind, true, "QuorumAvailable", "the cluster has a quorum"),
         Err(_) if observed.is_cut_off() => of(
@@ -139,6 +147,13 @@ fn available(observed: &Observed, desired: &DesiredState, of: &Of) -> Condition 
         ),
         Err(error) => of(kind, false, "NoQuorum", &error.to_string()),
     }
+}
+
+fn has_ready_voter(observed: &Observed) -> bool {
+    let of_members = observed.members.iter().filter_map(|member| member.pod.as_ref());
+    of_members
+        .chain(&observed.strays)
+        .any(|pod| pods::role_of(pod) == VOTER && pods::ready(pod).is_some() && !pods::is_terminating(pod))
 }
 
 /// Until a member has been healthy once it counts as starting, not as failed.
@@ -303,7 +318,8 @@ fn lost_message(observed: &Observed) -> String {
     format!(
         "{}. To continue with the data of one member and lose newer data of the others: kubectl annotate --overwrite \
         etcdcluster {name} etcd.taffrail.dev/recover-from=MEMBER etcd.taffrail.dev/accept-data-loss={name}/{since}\
-        {repeated}",
+        {repeated}. If no member has usable data, go back to a backup: kubectl taffrail roll-back {name} --to BACKUP \
+        --accept-data-loss {name}",
         facts.join("; "),
         name = observed.names.cluster,
     )
