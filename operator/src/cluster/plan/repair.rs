@@ -137,7 +137,7 @@ fn why_replace(
     let is_futile = pods::waits_for_pull(pod)
         || waits_for_room(member)
         || (learner && !is_bound && pods::why_unscheduled(pod).is_some());
-    let is_member_at_fault = pods::is_terminating(pod)
+    let is_member_at_fault = pods::is_stranded(pod, observed.now)
         || member.is_losing_its_volume()
         || (!is_futile && (works_for_others || desired.runs_proven_pod(member)));
     let message = || format!("it has been unhealthy for {} s", evidence.failing_seconds);

@@ -80,7 +80,12 @@ impl Observed {
 
     fn is_handled(&self, request: &str) -> bool {
         let handled = self.handled_requests();
-        handled.len() >= HANDLED_MAX || handled.iter().any(|text| text == request)
+        // The same request may have run with a token that an earlier release had left on the object.
+        let with_token = format!("{request} by ");
+        handled.len() >= HANDLED_MAX
+            || handled
+                .iter()
+                .any(|text| text == request || text.starts_with(&with_token))
     }
 
     /// Returns the requests that the status or its copy in an annotation knows.

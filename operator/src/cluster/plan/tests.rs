@@ -960,3 +960,49 @@ fn a_copy_that_fails_is_explained_and_an_evicted_one_starts_again() {
         "{plan:?}"
     );
 }
+
+#[test]
+fn canary_is_not_replaced_while_its_failed_pod_terminates() {
+    let mut fixture = Fixture::of(3, 3);
+    fixture.change_option();
+    fixture.run(1);
+    fixture.away_since(1, "2026-01-01T00:01:00Z");
+    assert!(matches!(fixture.step(), Step::DeletePod { .. }));
+    let mut due_at = |time: &str| {
+        let pod = fixture.observed.members[1].pod.as_mut().unwrap();
+        pod.metadata.deletion_timestamp = serde_json::from_value(json!(time)).unwrap();
+        fixture.step()
+    };
+    assert!(matches!(due_at(NOW), Step::Wait(_)));
+    assert_eq!(
+        leaving(due_at("2026-01-01T00:08:00Z")).1,
+        LeavingReason::Lost,
+        "its node is lost"
+    );
+}
+
+#[test]
+fn high_water_mark_from_before_a_rollback_proves_no_loss() {
+    for (rolled_back, is_loss) in [("2026-01-01T00:01:00Z", true), ("2026-01-01T00:03:00Z", false)] {
+        let mut fixture = Fixture::of(1, 1);
+        let mark = json!({"term": 1, "index": 9, "revision": 9, "image": "", "observedAt": "2026-01-01T00:02:00Z"});
+        let rollback = json!({"phase": "Done", "to": "a", "startedAt": rolled_back});
+        let status = json!({"clusterId": "c1", "highWaterMark": mark, "rollBack": rollback});
+        fixture.change(|cluster| cluster.status = serde_json::from_value(status).unwrap());
+        let loss = crate::cluster::safety::trust::regression(&fixture.observed, &fixture.observed.members[0]);
+        assert_eq!(loss.is_some(), is_loss);
+    }
+}
+
+#[test]
+fn rollback_that_ran_with_a_leftover_token_does_not_run_again_without_it() {
+    for (backup, is_new) in [("a", false), ("b", true)] {
+        let mut fixture = Fixture::of(1, 1);
+        let request = json!({taffrail_crds::ROLL_BACK_TO: backup, taffrail_crds::ACCEPT_DATA_LOSS: "demo"});
+        fixture.change(|cluster| {
+            cluster.metadata.annotations = serde_json::from_value(request).unwrap();
+            cluster.status.as_mut().unwrap().handled_requests = vec!["roll back to a by 566".into()];
+        });
+        assert_eq!(fixture.observed.new_roll_back_request().is_some(), is_new);
+    }
+}

@@ -217,6 +217,9 @@ fn progress(observed: &Observed, request: &EtcdRollback) -> Verdict {
         restore => {
             let message = match restore {
                 None => format!("stopping the members of {name} and retaining their volumes"),
+                Some(_) if observed.cluster.spec.replicas == 0 => {
+                    format!("{backup} is restored once spec.replicas of {name} is above 0")
+                }
                 Some(restore) if restore.phase == RestorePhase::Restored => format!("starting the members of {name}"),
                 Some(restore) => {
                     let failure = restore.message.map(|why| format!("; the last attempt failed: {why}"));
@@ -235,6 +238,9 @@ fn progress(observed: &Observed, request: &EtcdRollback) -> Verdict {
 /// Returns the state of the confirmed request after its backup was looked up.
 pub fn of_confirmed(observed: &Observed, request: &EtcdRollback) -> Verdict {
     let is_permanent = matches!(observed.backup_check, BackupCheck::Failed { permanent: true, .. });
+    let blocked = observed.cluster.status.as_ref().filter(|status| {
+        status.phase.as_deref() == Some("Invalid") && matches!(observed.backup_check, BackupCheck::None)
+    });
     let (reason, why) = match &observed.restore_source {
         Some(Err(problem)) if is_permanent || UNUSABLE_BACKUP.contains(&problem.reason) => {
             return Verdict::refused(problem.reason, &problem.message);
@@ -245,7 +251,10 @@ pub fn of_confirmed(observed: &Observed, request: &EtcdRollback) -> Verdict {
             "ClusterBusy",
             "waiting for the replacement of members whose volume claims are being deleted",
         ),
-        _ => ("CheckingBackup", "checking the backup before any member stops"),
+        _ => match blocked.and_then(|status| status.doing.as_deref()) {
+            Some(why) => ("Invalid", why),
+            None => ("CheckingBackup", "checking the backup before any member stops"),
+        },
     };
     let message = format!(
         "{why}. The rollback has not started yet, and may start until {}. To cancel it: kubectl taffrail roll-back {} --cancel",

@@ -59,7 +59,7 @@ pub fn regression(observed: &Observed, member: &ObservedMember) -> Option<String
             facts.cluster_id
         ));
     }
-    let mark = observed.cluster.status.as_ref()?.high_water_mark.as_ref()?;
+    let mark = stored_mark(observed)?;
     let state = mark_of(observed, member, facts);
     // Converting the data of a stock etcd starts a new raft log.
     let has_same_log = state.image == mark.image;
@@ -83,7 +83,7 @@ pub fn regression(observed: &Observed, member: &ObservedMember) -> Option<String
 /// Returns the newest state that the cluster is known to have committed.
 pub fn high_water_mark(observed: &Observed) -> Option<HighWaterMark> {
     continuous_cluster(observed)?;
-    let stored = observed.cluster.status.as_ref()?.high_water_mark.clone();
+    let stored = stored_mark(observed).cloned();
     let is_trusted = |leader: &&ObservedMember| {
         observed.member_list.is_ok() && !leader.awaits_first_restart() && regression(observed, leader).is_none()
     };
@@ -92,6 +92,24 @@ pub fn high_water_mark(observed: &Observed) -> Option<HighWaterMark> {
     let position = |mark: &HighWaterMark| (mark.term, mark.index, mark.revision);
     now.filter(|now| stored.as_ref().map(position) != Some(position(now)))
         .or(stored)
+}
+
+/// An earlier release leaves the mark unchanged when it rolls back or recovers a cluster.
+fn stored_mark(observed: &Observed) -> Option<&HighWaterMark> {
+    let status = observed.cluster.status.as_ref()?;
+    let time = |text: &str| text.parse::<jiff::Timestamp>().ok();
+    let rollback = status
+        .roll_back
+        .as_ref()
+        .and_then(|rollback| time(&rollback.started_at));
+    let forced = status
+        .recovery
+        .as_ref()
+        .and_then(|recovery| time(recovery.finished.as_ref()?));
+    status
+        .high_water_mark
+        .as_ref()
+        .filter(|mark| time(&mark.observed_at) >= rollback.max(forced))
 }
 
 /// Returns the cluster ID, unless a confirmed rollback or recovery is discarding data.

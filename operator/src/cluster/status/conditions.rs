@@ -291,6 +291,8 @@ fn lost_message(observed: &Observed) -> String {
         let state = known.reason.unwrap_or_else(|| "answering".into());
         let data = if member.has_lost_its_data(observed) {
             "data lost"
+        } else if member.pod.is_none() {
+            "data not checked"
         } else {
             "data intact"
         };
@@ -300,7 +302,7 @@ fn lost_message(observed: &Observed) -> String {
             "last known entry"
         };
         let last = match (known.raft_index, known.raft_term) {
-            (Some(index), Some(term)) => format!("{what} {index} of term {term}"),
+            (Some(index), Some(term)) if member.data_loss.is_none() => format!("{what} {index} of term {term}"),
             _ => "last entry unknown".to_owned(),
         };
         format!("{}: {state}, {data}, {last}", known.name)

@@ -78,12 +78,14 @@ async fn write_renamed(
     manager.write(name, &found, &approved).await
 }
 
-/// Returns whether applications connect with TLS. That changes once all pods have the declared scheme.
+/// Returns whether applications connect with TLS. That changes once all pods have the declared scheme, and
+/// one of them works.
 fn uses_tls(manager: &CertificateManager<'_>, before: &Data) -> bool {
     let (observed, is_declared) = (manager.observed, manager.source(Surface::Client).is_on());
     let updated = members::mounts(observed, Surface::Client).filter(|secret| secret.is_some() == is_declared);
+    let works = observed.members.iter().any(|member| member.is_ready());
     match before.get("endpoints") {
-        Some(urls) if updated.count() < observed.members.len() => urls.starts_with(b"https://"),
+        Some(urls) if updated.count() < observed.members.len() || !works => urls.starts_with(b"https://"),
         _ => is_declared,
     }
 }
