@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use k8s_openapi::api::core::v1::{Namespace as Object, PersistentVolumeClaim};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use taffrail_crds::{KEPT, RecoveryPhase};
+use taffrail_crds::{HANDLED_REQUESTS, KEPT, RecoveryPhase};
 use taffrail_e2e_kubernetes::{Cluster, Image, LoadTest, Machine, Namespace, wait};
 
 const NAMESPACE_DELETION_TIME_MAX: Duration = Duration::from_secs(60);
@@ -76,7 +76,7 @@ async fn a_cluster_recovers_from_the_chosen_survivor_with_all_its_writes() {
         object
             .annotations()
             .keys()
-            .all(|key| !key.starts_with("etcd.taffrail.dev/"))
+            .all(|key| key == HANDLED_REQUESTS || !key.starts_with("etcd.taffrail.dev/"))
     );
     let keys = cluster.etcdctl("get kept/ --prefix --keys-only").await;
     assert_eq!(keys.split_whitespace().count(), 10, "{keys}");
