@@ -111,14 +111,6 @@ async fn reconcile_surface(manager: &mut CertificateManager<'_>, surface: Surfac
         TlsMode::Operator => operator::reconcile(manager, surface, &published).await,
         TlsMode::CertManager => cert_manager::reconcile(manager, surface).await,
         TlsMode::Secrets => provided::reconcile(manager, surface).await,
-        // Until the last member with an https peer URL is replaced, every pod needs this Secret.
-        TlsMode::Disabled
-            if surface == Surface::Peer
-                && published.member.is_none()
-                && members::use_tls(manager.observed, surface) =>
-        {
-            operator::reconcile(manager, surface, &published).await
-        }
         TlsMode::Disabled => Ok(None),
     };
     let Some(desired) = manager.or_report(desired).flatten() else {
