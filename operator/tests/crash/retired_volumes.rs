@@ -55,6 +55,28 @@ fn volume_is_kept_until_its_period_ends() {
 }
 
 #[test]
+fn volume_is_released_early_only_for_a_replacement_without_storage() {
+    run(async {
+        let repaired = after_a_repair().await;
+        for lacks_storage in [false, true] {
+            let session = repaired.fork();
+            session.control(|controls| {
+                controls.no_volumes = lacks_storage;
+                controls.no_pods = !lacks_storage;
+            });
+            session.ruin_volume("data-main-3");
+            session.minutes(6).await;
+            assert_eq!(
+                kept(&session).contains(&"data-main-1".to_owned()),
+                !lacks_storage,
+                "{}",
+                session.trace()
+            );
+        }
+    });
+}
+
+#[test]
 fn only_the_newest_three_are_kept() {
     run(async {
         let session = after_a_repair().await;

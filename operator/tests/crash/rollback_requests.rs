@@ -297,3 +297,13 @@ fn status_names_the_way_out_if_the_restored_volume_comes_back_empty() {
         expect(&session, "back", "Succeeded", "RolledBack").await;
     });
 }
+
+#[test]
+fn pod_on_a_lost_node_does_not_block_a_rollback() {
+    run(async {
+        let session = backed_up(creating(3)).await;
+        session.lose_node_of("main-1");
+        request(&session, "back");
+        expect(&session, "back", "Succeeded", "RolledBack").await;
+    });
+}

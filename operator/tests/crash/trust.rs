@@ -214,6 +214,38 @@ fn rotated_or_deleted_authorities_are_replaced_without_an_outage() {
 }
 
 #[test]
+fn peer_certificate_that_is_deleted_with_its_authority_costs_no_quorum() {
+    run(async {
+        for (image, mode) in [
+            ("", "Operator"),
+            ("", "Disabled"),
+            (STOCK, "Operator"),
+            (STOCK, "Disabled"),
+        ] {
+            let session = Session::after(cluster(image)).await;
+            changing(json!({"tls": {"peer": {"mode": mode}}}))(&session);
+            session.delete("Secret", "main-peer-ca");
+            session.delete("Secret", "main-peer");
+            if image != STOCK {
+                without_outage(&session, mode, is_settled).await;
+                continue;
+            }
+            session.minutes(4).await;
+            assert_eq!(Summary::of(&session).ready_pods, 3);
+            assert!(
+                session
+                    .complaints("main")
+                    .contains("kubectl delete pod main-0 main-1 main-2")
+            );
+            for pod in session.names("Pod") {
+                session.delete("Pod", &pod);
+            }
+            session.expect("members restart", || is_settled(&session)).await;
+        }
+    });
+}
+
+#[test]
 fn applications_keep_their_certificate_while_a_member_cannot_be_asked() {
     run(async {
         let session = Session::after(cluster("")).await;

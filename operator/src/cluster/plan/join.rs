@@ -143,10 +143,14 @@ pub fn phase(observed: &Observed) -> Phase {
 /// Adds the one member that is not yet a voter, before anything else changes.
 pub fn add_member(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     let member_list = observed.member_list.as_ref().ok()?;
-    let staying = || observed.members.iter().filter(|member| !member.is_leaving());
-    staying()
+    observed
+        .staying()
         .find_map(|member| promote(observed, member_list, member))
-        .or_else(|| staying().find_map(|member| add_learner(observed, desired, member_list, member)))
+        .or_else(|| {
+            observed
+                .staying()
+                .find_map(|member| add_learner(observed, desired, member_list, member))
+        })
 }
 
 /// Stores etcd's ID of a listed member, whoever added it to the list.

@@ -83,8 +83,7 @@ pub fn must_be_replaced(desired: &DesiredState, member: &ObservedMember) -> bool
 /// Removes a member. One that is being replaced is removed only after all others are healthy: its replacement may still
 /// be starting, and must not be removed as an unhealthy member.
 fn remove_one(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
-    let staying = || observed.members.iter().filter(|member| !member.is_leaving());
-    let (old, new): (Vec<_>, Vec<_>) = staying().partition(|member| must_be_replaced(desired, member));
+    let (old, new): (Vec<_>, Vec<_>) = observed.staying().partition(|member| must_be_replaced(desired, member));
     if let Some(starting) = new.iter().find(|member| !old.is_empty() && !member.is_healthy()) {
         let has_waited = Evidence::of(observed, starting).failing_seconds >= patience_seconds(observed);
         if has_waited && waits_for_room(starting) && desired.runs_proven_pod(starting) {

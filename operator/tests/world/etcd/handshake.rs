@@ -59,7 +59,11 @@ fn peer_side(state: &State, of: &Process) -> Option<Side> {
     let certificate = of.flags.file(state, "peer-cert-file")?;
     let key = of.flags.file(state, "peer-key-file")?;
     Some(Side {
-        authorities: of.peer_authorities.clone(),
+        authorities: if of.is_stock {
+            of.peer_authorities.clone()
+        } else {
+            of.flags.file(state, "peer-trusted-ca-file")
+        },
         certificate,
         key,
     })

@@ -59,6 +59,9 @@ fn node_for(state: &State, key: &Key, pod: &Value) -> Result<String, String> {
         if !claim["metadata"]["deletionTimestamp"].is_null() {
             return Err(format!("persistentvolumeclaim {name:?} is being deleted"));
         }
+        if state.controls.no_volumes && claim["status"]["phase"] == "Pending" {
+            return Err("3 node(s) didn't find available persistent volumes to bind".into());
+        }
     }
     let mut reasons = BTreeMap::<&str, usize>::new();
     let mut fitting = Vec::new();

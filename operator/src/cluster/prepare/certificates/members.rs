@@ -7,6 +7,8 @@ use kube::ResourceExt;
 
 use super::manager::CertificateManager;
 use crate::cluster::observe::{Observed, ObservedMember};
+use crate::cluster::plan::majority;
+use crate::cluster::prepare::conversion::binaries;
 use crate::names::Surface;
 use taffrail_etcd_client::{ClientTls, Endpoint};
 
@@ -68,6 +70,40 @@ pub(super) async fn follow(
         }
     }
     !answers.is_empty() && answers.iter().all(|answer| *answer == Some(true))
+}
+
+/// Returns whether this peer certificate, which replaces a deleted one, would disconnect members that still have a quorum.
+/// Stock etcd presents a new certificate at once, but trusts its CA only after a restart. Taffrail reloads both together.
+pub(super) async fn would_lose_quorum(manager: &mut CertificateManager<'_>, replacement: &ClientTls) -> bool {
+    let (observed, etcd) = (manager.observed, &manager.context.etcd);
+    let voters = || observed.members.iter().filter(|member| member.was_voter());
+    let ready = voters().filter(|member| member.is_ready()).count();
+    if ready < majority(voters().count()).max(2) || binaries(observed).all(|binary| binary == "taffrail") {
+        return false;
+    }
+    let endpoints: Vec<Endpoint> = voters()
+        .filter_map(|member| tls_endpoint(observed, member, Surface::Peer))
+        .collect();
+    let answers = join_all(endpoints.iter().map(|endpoint| etcd.trusts(replacement, endpoint))).await;
+    if answers.is_empty() || answers.contains(&Ok(true)) {
+        return false;
+    }
+    let pods: Vec<&str> = observed
+        .members
+        .iter()
+        .filter(|member| member.pod.is_some())
+        .map(ObservedMember::name)
+        .collect();
+    let message = format!(
+        "the Secret {} was deleted, and no running member accepts its replacement on the peer port. Pods cannot start \
+        without it. Restore the Secret, or restart all members together, which interrupts clients: kubectl delete pod {}",
+        manager
+            .names
+            .mounted_secret(Surface::Peer, manager.source(Surface::Peer).mode),
+        pods.join(" ")
+    );
+    manager.problem("PeerCertificateLost", message);
+    true
 }
 
 fn tls_endpoint(observed: &Observed, member: &ObservedMember, surface: Surface) -> Option<Endpoint> {

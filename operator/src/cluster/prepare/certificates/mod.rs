@@ -107,10 +107,14 @@ async fn reconcile_surface(manager: &mut CertificateManager<'_>, surface: Surfac
     if surface == Surface::Client {
         manager.result.operator_tls = published.operator_or_substitute(manager.now);
     }
+    let is_peer_secret_lost =
+        surface == Surface::Peer && published.member.is_none() && members::use_tls(manager.observed, surface);
     let desired = match source.mode {
         TlsMode::Operator => operator::reconcile(manager, surface, &published).await,
         TlsMode::CertManager => cert_manager::reconcile(manager, surface).await,
         TlsMode::Secrets => provided::reconcile(manager, surface).await,
+        // Until the last member with an https peer URL is replaced, every pod needs this Secret.
+        TlsMode::Disabled if is_peer_secret_lost => operator::reconcile(manager, surface, &published).await,
         TlsMode::Disabled => Ok(None),
     };
     let Some(desired) = manager.or_report(desired).flatten() else {
@@ -120,6 +124,9 @@ async fn reconcile_surface(manager: &mut CertificateManager<'_>, surface: Surfac
         }
         return Ok(!source.is_on());
     };
+    if is_peer_secret_lost && members::would_lose_quorum(manager, &desired.member).await {
+        return Ok(false);
+    }
     let (next, stage, is_confirmed) = advance(manager, surface, &published, desired).await;
     if !published
         .write_member(manager, surface, &next, stage, is_confirmed)
