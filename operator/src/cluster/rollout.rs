@@ -113,9 +113,14 @@ impl DesiredState {
     }
 }
 
+/// Returns the proven pod as of the last status.
+pub fn stored_pod(observed: &Observed) -> Option<Pod> {
+    serde_json::from_str(observed.cluster.status.as_ref()?.proven_pod.as_ref()?).ok()
+}
+
 fn proven_pod(observed: &Observed, desired: &DesiredState) -> Option<Pod> {
-    let text = observed.cluster.status.as_ref()?.proven_pod.as_ref();
-    let stored: Option<Pod> = text.and_then(|text| serde_json::from_str(text).ok());
+    observed.cluster.status.as_ref()?;
+    let stored = stored_pod(observed);
     let voters = || {
         observed
             .staying()

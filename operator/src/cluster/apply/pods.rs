@@ -23,16 +23,14 @@ impl StepExecutor<'_> {
         let Err(refusal) = create_owned(&self.api(), "Pod", &pod).await else {
             return self.note_choice(member, is_declared).await;
         };
-        let other = self.member_pod(member, !is_declared);
-        let is_usable = self.desired.has_pending_rollout()
-            && self.desired.blocks_roll.is_none()
-            && !rollout::is_too_old(self.observed, &other);
-        // The second dry run rules out a temporary refusal, such as a quota that still counted the last pod.
-        let is_remedy = is_usable
-            && refusal.refusal().is_some()
-            && self.dry_run(&other).await.is_ok()
-            && self.dry_run(&pod).await.is_err();
-        if !is_remedy {
+        if refusal.refusal().is_none() {
+            return Err(refusal);
+        }
+        let Some((other, is_other_declared)) = self.accepted_alternative(member, is_declared).await else {
+            return Err(refusal);
+        };
+        // Rules out a temporary refusal, such as a quota that still counted the last pod.
+        if self.dry_run(&pod).await.is_ok() {
             return Err(refusal);
         }
         if is_declared {
@@ -41,7 +39,36 @@ impl StepExecutor<'_> {
                 .await?;
         }
         create_owned(&self.api(), "Pod", &other).await?;
-        self.note_choice(member, !is_declared).await
+        self.note_choice(member, is_other_declared).await
+    }
+
+    /// Returns a pod that Kubernetes accepts instead of the refused one, and whether it is the declared pod.
+    async fn accepted_alternative(&self, member: &ObservedMember, is_declared: bool) -> Option<(Pod, bool)> {
+        let other = Some((self.member_pod(member, !is_declared), !is_declared))
+            .filter(|_| self.desired.has_pending_rollout() && self.desired.blocks_roll.is_none());
+        let mut candidates = [
+            other,
+            self.proven_with_declared_priority(member).map(|pod| (pod, false)),
+        ];
+        if self.desired.rollout.failed.is_some() {
+            candidates.reverse();
+        }
+        for (pod, is_declared) in candidates.into_iter().flatten() {
+            if !rollout::is_too_old(self.observed, &pod) && self.dry_run(&pod).await.is_ok() {
+                return Some((pod, is_declared));
+            }
+        }
+        None
+    }
+
+    /// The PriorityClass of the proven pod may have been deleted, and it has no effect on whether a member works.
+    fn proven_with_declared_priority(&self, member: &ObservedMember) -> Option<Pod> {
+        let (mut pod, declared) = (
+            self.member_pod(member, false),
+            self.member_pod(member, true).spec?.priority_class_name,
+        );
+        let proven = std::mem::replace(&mut pod.spec.as_mut()?.priority_class_name, declared.clone());
+        (proven != declared).then_some(pod)
     }
 
     /// Deletes a pod. If a member is to start again, Kubernetes must accept its next pod first.
@@ -53,14 +80,21 @@ impl StepExecutor<'_> {
         };
         if let Some(member) = observed.staying().find(restarts) {
             let is_declared = is_restart || self.desired.gets_declared_pod(member);
-            match self.dry_run(&self.member_pod(member, is_declared)).await {
-                // The present pod has the name, and its resources count for a quota.
-                Err(kube::Error::Api(status)) if status.code == 409 || status.message.contains("exceeded quota") => {}
-                result => result?,
+            if let Err(refusal) = self.dry_run_successor(&self.member_pod(member, is_declared)).await {
+                let substitute = self.proven_with_declared_priority(member).filter(|_| !is_declared);
+                self.dry_run_successor(&substitute.ok_or(refusal)?).await?;
             }
             self.note_choice(member, is_declared).await?;
         }
         delete(&self.api::<Pod>(), name, uid, None).await
+    }
+
+    async fn dry_run_successor(&self, pod: &Pod) -> Result<(), kube::Error> {
+        match self.dry_run(pod).await {
+            // The present pod has the name, and its resources count for a quota.
+            Err(kube::Error::Api(status)) if status.code == 409 || status.message.contains("exceeded quota") => Ok(()),
+            result => result,
+        }
     }
 
     async fn dry_run(&self, pod: &Pod) -> Result<(), kube::Error> {

@@ -1,13 +1,16 @@
 //! Prepares TLS and authentication for one reconcile: how the operator connects.
 
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 use taffrail_crds::{CertificateStatus, ConditionType};
 
 use super::auth;
 use super::certificates::{self, Certificates};
 use super::failure::Task;
-use crate::cluster::observe::Observed;
+use crate::cluster::observe::{Observed, ObservedMember};
+use crate::cluster::rollout::stored_pod;
 use crate::error::Error;
-use crate::names::key_of;
+use crate::names::{CLIENT_SCHEME, key_of};
 use crate::problem::Problem;
 use crate::state::context::Context;
 use taffrail_etcd_client::ClientCredentials;
@@ -82,6 +85,14 @@ pub async fn passwords(context: &Context, observed: &mut Observed) -> Result<boo
     if observed.member_list.is_err() || observed.cluster_id().is_none() {
         return Ok(was_enabled);
     }
+    if !was_enabled && awaits_tls(observed) {
+        let message =
+            "authentication will be enabled once all members run with TLS, which the operator needs to log in";
+        observed
+            .problems
+            .push(Problem::new("AuthWaitsForTls", message).of(ConditionType::AuthReady));
+        return Ok(false);
+    }
     match auth::reconcile(context, &observed.cluster, observed.session()).await {
         Ok(state) => {
             observed.credentials.user = state.user;
@@ -93,6 +104,23 @@ pub async fn passwords(context: &Context, observed: &mut Observed) -> Result<boo
         }
         Err(error) => report_auth(context, observed, error.into()).await.map(|()| was_enabled),
     }
+}
+
+/// Returns whether authentication is declared while a member serves plain HTTP, or may return to a pod that does.
+fn awaits_tls(observed: &Observed) -> bool {
+    let is_plain = |pod: &Pod| {
+        pod.annotations()
+            .get(CLIENT_SCHEME)
+            .is_some_and(|scheme| scheme == "http")
+    };
+    let may_be_plain = |member: &ObservedMember| {
+        member.pod.as_ref().is_some_and(is_plain)
+            || (!member.is_healthy() && stored_pod(observed).as_ref().is_some_and(is_plain))
+    };
+    let spec = &observed.cluster.spec;
+    spec.tls.client.is_on()
+        && spec.auth.as_ref().is_some_and(|auth| auth.enabled)
+        && observed.staying().any(may_be_plain)
 }
 
 async fn report_auth(context: &Context, observed: &mut Observed, error: Error) -> Result<(), Error> {
