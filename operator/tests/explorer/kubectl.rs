@@ -62,6 +62,12 @@ impl Simulation {
 
     fn built_in(&mut self, words: &[&str]) -> Result<(), String> {
         let (flags, operands): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| word.starts_with('-'));
+        if let ["delete", objects @ ..] = operands.as_slice()
+            && objects.iter().all(|object| object.contains('/'))
+        {
+            let mut objects = objects.iter().filter_map(|object| object.split_once('/'));
+            return objects.try_for_each(|(kind, name)| self.built_in(&["delete", kind, name]));
+        }
         let [verb, kind, name, rest @ ..] = operands.as_slice() else {
             return Err("it names no object".into());
         };

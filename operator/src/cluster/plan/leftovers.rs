@@ -12,8 +12,10 @@ use crate::cluster::desired::DesiredState;
 use crate::cluster::observe::Observed;
 use crate::cluster::resources::{MEMBER_ID, PEER_URL, id_on};
 
+const RESTORE_PATCH: &str = r#"{"spec":{"bootstrap":{"restore":{"source":{"backupName":"BACKUP"}}}}}"#;
+
 pub fn adopt(observed: &Observed, _: &DesiredState) -> Option<Plan> {
-    if let Some(why) = interrupted_rollback(observed) {
+    if let Some(why) = interrupted_rollback(observed).or_else(|| adopted_without_volumes(observed)) {
         return Some(Plan::blocked(Phase::Invalid, why));
     }
     let (claims, records) = (&observed.left_claims, &observed.left_records);
@@ -61,14 +63,33 @@ fn interrupted_rollback(observed: &Observed) -> Option<String> {
     } else {
         format!(" First run: kubectl delete etcdmember {}.", records.join(" "))
     };
-    let patch = r#"{"spec":{"bootstrap":{"restore":{"source":{"backupName":"BACKUP"}}}}}"#;
+
     (!retained.is_empty()).then(|| {
         format!(
             "an earlier cluster with this name was rolled back, and only the volumes from before the rollback are \
-            left: {}.{first} To start from a backup: kubectl patch etcdcluster {} --type merge -p '{patch}'. To start \
+            left: {}.{first} To start from a backup: kubectl patch etcdcluster {} --type merge -p '{RESTORE_PATCH}'. To start \
             empty, set spec.bootstrap.existingVolumes to Ignore",
             retained.join(", "),
             observed.names.cluster
+        )
+    })
+}
+
+/// Returns what to do if the EtcdMembers were adopted, but none of the volumes on which they had data.
+fn adopted_without_volumes(observed: &Observed) -> Option<String> {
+    let is_adopted = observed.cluster_id().is_none()
+        && !observed.is_rolling_back()
+        && observed.left_records.is_empty()
+        && used_claims(observed).next().is_none();
+    let mut former = observed.staying().filter(|member| member.id().is_some()).peekable();
+    (is_adopted && former.peek().is_some() && former.all(|member| !member.has_its_data())).then(|| {
+        let names: Vec<&str> = observed.members.iter().map(|member| member.name()).collect();
+        format!(
+            "the members of an earlier cluster with this name were adopted, but their volumes are gone. To start from \
+            a backup, first run: kubectl patch etcdcluster {} --type merge -p '{RESTORE_PATCH}'. Then, or to start \
+            empty, run: kubectl delete etcdmember {}",
+            observed.names.cluster,
+            names.join(" ")
         )
     })
 }

@@ -111,6 +111,13 @@ fn why_replace(
     if member.wants_replacement() || (learner && must_be_replaced(desired, member)) {
         return Some((LeavingReason::Replaced, "it is to be replaced, and does not run".into()));
     }
+    let has_never_started = listed.is_some_and(|listed| listed.is_learner && listed.name.is_empty());
+    if has_never_started && !evidence.runs && has_stale_initial_cluster(member, member_list) {
+        return Some((
+            LeavingReason::Stuck,
+            "the membership changed before it could join".into(),
+        ));
+    }
     let pod = member.pod.as_ref()?;
     // A member that fails during its rollout returns to the proven pod first.
     let is_on_trial = desired.runs_declared_pod(member) && desired.has_pending_rollout();
@@ -143,6 +150,18 @@ fn why_replace(
     let message = || format!("it has been unhealthy for {} s", evidence.failing_seconds);
     (is_member_at_fault && evidence.has_failed_for(timeout, learner && !pods::is_terminating(pod)))
         .then(|| (reason, message()))
+}
+
+/// etcd admits a new member only if its `--initial-cluster` names exactly the present members.
+fn has_stale_initial_cluster(member: &ObservedMember, member_list: &MemberList) -> bool {
+    let entries = member
+        .record
+        .spec
+        .initial_cluster
+        .iter()
+        .flat_map(|entries| entries.split(','));
+    let mut urls = entries.filter_map(|entry| Some(entry.split_once('=')?.1));
+    urls.any(|url| member_list.find(url).is_none())
 }
 
 /// Stores the decision to remove a member before etcd removes it.
