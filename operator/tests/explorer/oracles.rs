@@ -140,8 +140,9 @@ fn working_voters(state: &State, history: usize) -> Vec<&Process> {
         .collect()
 }
 
-/// No reconcile takes away a quorum. Holds the etcd clusters that must still have theirs afterwards.
-pub struct Availability(Vec<usize>);
+/// No reconcile takes away a quorum. Holds the etcd clusters that must still have theirs afterwards, with the IDs
+/// of their working voters.
+pub struct Availability(Vec<(usize, Vec<u64>)>);
 
 impl Availability {
     pub fn before_reconcile(state: &State, consent: &Consent) -> Self {
@@ -154,14 +155,33 @@ impl Availability {
             let ends_recovery = working.iter().any(|process| process.flags.is("force-new-cluster"));
             working.len() >= history.quorum() && !(is_requested || is_too_small_to_restart || ends_recovery)
         };
-        Self(state.serving("main").into_iter().filter(must_keep_quorum).collect())
+        let with_working = |index| {
+            (
+                index,
+                working_voters(state, index)
+                    .iter()
+                    .map(|process| process.member_id)
+                    .collect(),
+            )
+        };
+        Self(
+            state
+                .serving("main")
+                .into_iter()
+                .filter(must_keep_quorum)
+                .map(with_working)
+                .collect(),
+        )
     }
 
     pub fn check(self, state: &State) -> Verdict {
-        for index in self.0 {
+        for (index, worked) in self.0 {
             let (history, working) = (&state.histories[index], working_voters(state, index).len());
-            if working < history.quorum() {
-                let (voters, declared) = (history.voters().count(), replicas(state));
+            let (voters, declared) = (history.voters().count(), replicas(state));
+            // One reconcile may scale in to two healthy members and then restart one of them.
+            let has_shrunk_safely =
+                declared <= 2 && voters <= 2 && history.voters().all(|(id, _)| worked.contains(&id));
+            if working < history.quorum() && !(has_shrunk_safely && working + 1 == voters) {
                 let message =
                     format!("the operator left {working} of {voters} voters working, {declared} are declared");
                 return Oracle::Availability.violated(message);

@@ -70,6 +70,23 @@ fn each_oracle_detects_its_fault() {
             })
         };
         assert_eq!(violated_oracle(stops_two, trigger()).await, Some(Oracle::Availability));
+        let removes_the_wrong_one = |world: &World| {
+            faulty(world, |world| {
+                world.state().histories[0]
+                    .members
+                    .retain(|_, member| member.name != "main-1");
+            })
+        };
+        let shrinks = case([Evict(Nth(2)), ChangeSpec(json!({"quota": "1Gi", "replicas": 2}))]);
+        let outcome = run_case(
+            &shrinks,
+            Subject {
+                reconcile: removes_the_wrong_one,
+                ..PRODUCTION
+            },
+        )
+        .await;
+        assert_eq!(outcome.verdict.unwrap_err().oracle, Oracle::Availability);
         assert_eq!(violated_oracle(idle, Evict(Nth(0))).await, Some(Oracle::Honesty));
         let scale_in = ChangeSpec(json!({"replicas": 1}));
         assert_eq!(violated_oracle(idle, scale_in).await, Some(Oracle::Liveness));

@@ -1,6 +1,9 @@
 //! Restarts members one at a time to roll out changes: followers first, the leader last, after it has transferred
 //! leadership.
 
+use kube::ResourceExt;
+use taffrail_crds::RETRY_ROLLOUT;
+
 use super::leave::after_transfer;
 use super::{Phase, Plan, Step, downgrade, invalid, updates};
 use crate::cluster::desired::DesiredState;
@@ -22,12 +25,14 @@ pub fn restart(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     let behind = observed
         .staying()
         .filter(|member| is_due(member) || observed.must_restart_for_ca(member));
+    let first_serial = first_serial(observed);
     let next = behind.min_by_key(|member| {
         (
             !member.is_healthy(),
             member.is_losing_its_volume(),
             desired.rollout.failed.is_some() && !observed.must_restart_for_ca(member),
             member.is_leader(),
+            Some(member.record.spec.serial) < first_serial,
             member.record.spec.serial,
         )
     })?;
@@ -53,6 +58,14 @@ pub fn restart(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
         restart_pod(Phase::Updating, next, "its configuration has changed")
     };
     Some(after_transfer(observed, desired, next, restart?))
+}
+
+/// Each retry of a rollout begins with the next member. The order can matter: an old pod's anti-affinity may block the
+/// node that another member needs.
+fn first_serial(observed: &Observed) -> Option<i64> {
+    let attempt: usize = observed.cluster.annotations().get(RETRY_ROLLOUT)?.parse().ok()?;
+    let first = observed.members.get(attempt.checked_rem(observed.members.len())?)?;
+    Some(first.record.spec.serial)
 }
 
 /// Deletes the pod, so that it is recreated. In the phase `Updating` it gets the declared configuration.

@@ -4,6 +4,7 @@ use taffrail_crds::LeavingReason;
 
 use super::quorum::VoterHealth;
 use super::repair::start_removal;
+use super::unhealthy_pod::runs_elsewhere;
 use super::{Phase, Plan, Step, is_outdated};
 use crate::cluster::desired::DesiredState;
 use crate::cluster::evidence::Evidence;
@@ -86,7 +87,10 @@ fn remove_one(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     let (old, new): (Vec<_>, Vec<_>) = observed.staying().partition(|member| must_be_replaced(desired, member));
     if let Some(starting) = new.iter().find(|member| !old.is_empty() && !member.is_healthy()) {
         let has_waited = Evidence::of(observed, starting).failing_seconds >= patience_seconds(observed);
-        if has_waited && waits_for_room(starting) && desired.runs_proven_pod(starting) {
+        // While TLS between members changes, two variants of the pod are known to work.
+        let is_proven = desired.runs_proven_pod(starting)
+            || (runs_elsewhere(observed, starting) && !desired.runs_declared_pod(starting));
+        if has_waited && waits_for_room(starting) && is_proven {
             let message = format!("there is no spare node for its replacement {}", starting.name());
             return Some(start_removal(
                 Phase::Scaling,
