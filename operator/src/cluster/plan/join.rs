@@ -4,7 +4,7 @@ use taffrail_crds::LeavingReason;
 
 use super::repair::start_removal;
 
-use super::scale::must_be_replaced;
+use super::scale::{must_be_replaced, waits_for_room};
 use super::{Phase, Plan, Step};
 use crate::cluster::desired::DesiredState;
 
@@ -145,7 +145,7 @@ pub fn add_member(observed: &Observed, desired: &DesiredState) -> Option<Plan> {
     let member_list = observed.member_list.as_ref().ok()?;
     observed
         .staying()
-        .find_map(|member| promote(observed, member_list, member))
+        .find_map(|member| promote(observed, desired, member_list, member))
         .or_else(|| {
             observed
                 .staying()
@@ -186,15 +186,21 @@ fn initial_cluster(observed: &Observed, member_list: &MemberList) -> String {
     member_list.members.iter().map(named).collect::<Vec<_>>().join(",")
 }
 
-fn promote(observed: &Observed, member_list: &MemberList, member: &ObservedMember) -> Option<Plan> {
+fn promote(
+    observed: &Observed,
+    desired: &DesiredState,
+    member_list: &MemberList,
+    member: &ObservedMember,
+) -> Option<Plan> {
     let listed = member_list
         .find(&member.record.spec.peer_url)
         .filter(|one| one.is_learner)?;
     if member.facts.is_err() {
         let why = format!(
-            "waiting for the learner {} to start: {}",
+            "waiting for the learner {} to start: {}{}",
             member.name(),
-            member.why_unhealthy()?
+            member.why_unhealthy()?,
+            how_to_make_room(observed, desired, member).unwrap_or_default()
         );
         return Some(Plan::wait(Phase::Scaling, why));
     }
@@ -211,6 +217,19 @@ fn promote(observed: &Observed, member_list: &MemberList, member: &ObservedMembe
         step,
         format!("promoting the learner {}", member.name()),
     ))
+}
+
+/// A rollout that would make room for a declared member cannot begin, because it needs all of them healthy.
+fn how_to_make_room(observed: &Observed, desired: &DesiredState, learner: &ObservedMember) -> Option<String> {
+    let voters = observed.staying().filter(|member| member.was_voter()).count();
+    (waits_for_room(learner) && desired.has_pending_rollout() && voters < desired.replicas).then(|| {
+        format!(
+            " The rollout waits for this member. Add a node, or lower spec.replicas until the rollout has finished: \
+            kubectl patch etcdcluster {} --type merge -p '{}'",
+            observed.names.cluster,
+            serde_json::json!({"spec": {"replicas": voters}})
+        )
+    })
 }
 
 pub fn has_too_many(observed: &Observed, desired: &DesiredState) -> bool {
