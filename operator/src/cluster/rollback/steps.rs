@@ -22,7 +22,13 @@ pub async fn check_backup(context: &Context, observed: &Observed, backup: &Resto
     pod.annotations_mut()
         .insert(CHECKED.into(), backup_check::subject(observed, backup));
     pod.spec = pod.spec.map(|spec| context.settings.on_platform(spec));
-    create_owned(&observed.api(context), "Pod", &pod).await
+    let (api, name) = (observed.api::<Pod>(context), pod.name_any());
+    // A backup tool restores the pod of an earlier check without its owner. That pod only reads.
+    let is_left_over = |found: &Pod| found.owner_references().is_empty() && found.annotations().contains_key(CHECKED);
+    match api.get_opt(&name).await?.filter(is_left_over) {
+        Some(found) => delete(&api, &name, &found.uid().unwrap_or_default(), None).await,
+        None => create_owned(&api, "Pod", &pod).await,
+    }
 }
 
 pub async fn delete_check(context: &Context, observed: &Observed) -> Result<(), Error> {
