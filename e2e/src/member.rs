@@ -242,7 +242,7 @@ impl Member {
         ]
     }
 
-    fn peer_url(&self) -> String {
+    pub fn peer_url(&self) -> String {
         let scheme = if self.options.secure_peer { "https" } else { "http" };
         format!("{scheme}://127.0.0.1:{}", self.peer_port)
     }

@@ -72,7 +72,7 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tls::certificate::{self as reading, Side};
+    use crate::tls::certificate as reading;
     use crate::tls::files;
 
     #[test]
@@ -82,7 +82,15 @@ mod tests {
         let pair = certificate(folder.path(), &hosts, 1).expect("made");
         let first = files::certificates(&pair.cert).expect("readable");
         assert!(reading::is_valid_for(&first[0], "127.0.0.1") && reading::is_valid_for(&first[0], "localhost"));
-        assert!(reading::is_usable(&first[0], Side::Server) && reading::is_usable(&first[0], Side::Client));
+        for usage in [taffrail_x509::Usage::Client, taffrail_x509::Usage::Server] {
+            let requirements = taffrail_x509::Requirements {
+                anchors: &files::trusted(Some(&pair.cert)).expect("readable"),
+                usage,
+                now: rustls::pki_types::UnixTime::now(),
+                algorithms: &[],
+            };
+            taffrail_x509::verify(&first[0], &first[1..], &requirements).expect("it vouches for itself");
+        }
         assert_eq!(certificate(folder.path(), &[], 1).expect("found"), pair);
         assert_eq!(files::certificates(&pair.cert).expect("readable"), first);
         files::certified(&pair, &rustls::crypto::ring::default_provider()).expect("key and certificate fit");

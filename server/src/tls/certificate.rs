@@ -2,11 +2,9 @@
 
 use std::net::IpAddr;
 
-use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::ParsedCertificate;
+use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, Error};
-use x509_parser::extensions::GeneralName;
+use taffrail_x509::Certificate;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::config::AllowedNames;
@@ -18,47 +16,29 @@ pub(super) struct CertificateNames {
     pub dns: Vec<String>,
 }
 
+/// Parses the member's own certificate leniently: it is for the other side to judge.
 pub(super) fn parse<'a>(der: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
     Some(X509Certificate::from_der(der).ok()?.1)
 }
 
 /// Returns the last common name of the subject, or an empty text.
 pub(super) fn common_name(der: &CertificateDer<'_>) -> String {
-    let Some(certificate) = parse(der) else {
-        return String::new();
-    };
-    let last = certificate.subject().iter_common_name().last();
-    last.and_then(|name| name.as_str().ok()).unwrap_or_default().to_owned()
+    Certificate::parse(der)
+        .map(|certificate| certificate.common_name().to_owned())
+        .unwrap_or_default()
 }
 
 pub(super) fn names(der: &CertificateDer<'_>) -> CertificateNames {
-    let mut names = CertificateNames::default();
-    let Some(certificate) = parse(der) else { return names };
-    let Ok(Some(listed)) = certificate.subject_alternative_name() else {
-        return names;
-    };
-    for name in &listed.value.general_names {
-        match name {
-            GeneralName::DNSName(name) => names.dns.push((*name).to_owned()),
-            GeneralName::IPAddress(bytes) => names.ips.extend(ip(bytes)),
-            _ => {}
-        }
-    }
-    names
-}
-
-fn ip(bytes: &[u8]) -> Option<IpAddr> {
-    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+    let names = Certificate::parse(der).map(|certificate| CertificateNames {
+        ips: certificate.ip_addresses().collect(),
+        dns: certificate.dns_names().map(str::to_owned).collect(),
+    });
+    names.unwrap_or_default()
 }
 
 /// Returns whether the certificate is valid for this host name or address.
 pub(super) fn is_valid_for(der: &CertificateDer<'_>, host: &str) -> bool {
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let (Ok(parsed), Ok(host)) = (ParsedCertificate::try_from(der), ServerName::try_from(host)) else {
-        return false;
-    };
-    verify_server_name(&parsed, &host).is_ok()
+    Certificate::parse(der).is_ok_and(|certificate| certificate.is_valid_for(host))
 }
 
 /// Checks whether the certificate has an allowed name. The other side gets the alert `bad certificate`, as from etcd.
@@ -89,25 +69,6 @@ pub(super) fn mismatch_text(names: &CertificateNames, host: &str) -> String {
         return format!("x509: certificate is not valid for any names, but wanted to match {host}");
     }
     format!("x509: certificate is valid for {}, not {host}", valid.join(", "))
-}
-
-/// The side of a connection that presents a certificate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Side {
-    Client,
-    Server,
-}
-
-/// Returns whether the certificate is currently valid and may be used on this side.
-pub(super) fn is_usable(der: &CertificateDer<'_>, side: Side) -> bool {
-    parse(der).is_some_and(|certificate| {
-        let usage = certificate.extended_key_usage().ok().flatten();
-        let fits = usage.is_none_or(|usage| match side {
-            Side::Client => usage.value.any || usage.value.client_auth,
-            Side::Server => usage.value.any || usage.value.server_auth,
-        });
-        fits && certificate.validity().is_valid()
-    })
 }
 
 #[cfg(test)]

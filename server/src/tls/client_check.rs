@@ -4,31 +4,27 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme};
-use x509_parser::prelude::{X509Certificate, X509Version};
+use taffrail_x509::{Anchors, Certificate, Requirements, Usage};
 
-use super::certificate::{self, Side};
 use super::crl::{Revoked, trimmed};
-use super::files::{Authorities, trusted};
+use super::files::trusted;
+use super::{certificate, chain_check};
 use crate::config::{AllowedNames, Security};
 use crate::hex::hex;
 
 /// Verifies the chain, then etcd's additional rules: not revoked, and an allowed name.
 #[derive(Debug)]
 pub(super) struct ClientCheck {
-    chain: Arc<dyn ClientCertVerifier>,
-    authorities: Arc<Authorities>,
+    anchors: Anchors,
+    subjects: Vec<DistinguishedName>,
     algorithms: WebPkiSupportedAlgorithms,
     revoked: Revoked,
     allowed: AllowedNames,
 }
-
-/// Errors of webpki for certificates that Go accepts.
-const REFUSED_BY_WEBPKI: [&str; 2] = ["CaUsedAsEndEntity", "UnsupportedCertVersion"];
 
 /// etcd's error text (transport, checkCRL).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -37,15 +33,14 @@ struct SerialRevoked(String);
 
 impl ClientCheck {
     pub fn new(security: &Security, provider: &Arc<CryptoProvider>) -> Result<Arc<Self>> {
-        let authorities = trusted(security.authorities.as_deref())?;
+        let anchors = trusted(security.authorities.as_deref())?;
         let revoked = match &security.revoked {
             Some(path) => Revoked::read(path).context("cannot use the CRL file")?,
             None => Revoked::default(),
         };
-        let chain = WebPkiClientVerifier::builder_with_provider(authorities.roots.clone(), provider.clone());
         Ok(Arc::new(ClientCheck {
-            chain: chain.build().context("cannot verify with the trusted CA file")?,
-            authorities,
+            subjects: anchors.subjects().map(|subject| subject.to_vec().into()).collect(),
+            anchors,
             algorithms: provider.signature_verification_algorithms,
             revoked,
             allowed: security.allowed.clone(),
@@ -56,18 +51,14 @@ impl ClientCheck {
         if self.revoked.is_empty() {
             return Ok(());
         }
-        let parsed = certificate::parse(certificate).ok_or(CertificateError::BadEncoding)?;
-        let serial = parsed.raw_serial();
+        let parsed = Certificate::parse(certificate).map_err(|_| CertificateError::BadEncoding)?;
+        let serial = parsed.serial();
         if self.revoked.has(serial) {
             let revoked = SerialRevoked(hex(trimmed(serial)));
             return Err(CertificateError::Other(OtherError(Arc::new(revoked))).into());
         }
         Ok(())
     }
-}
-
-fn of_version_1<'a>(certificate: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
-    certificate::parse(certificate).filter(|parsed| parsed.version() == X509Version::V1)
 }
 
 impl ClientCertVerifier for ClientCheck {
@@ -77,23 +68,13 @@ impl ClientCertVerifier for ClientCheck {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.chain.verify_client_cert(end_entity, intermediates, now);
-        // webpki does not accept the certificate of an authority, nor one of version 1 or for any usage.
-        let is_known = match &verified {
-            Err(Error::InvalidCertificate(CertificateError::Other(why))) => {
-                REFUSED_BY_WEBPKI.contains(&why.0.to_string().as_str())
-                    && self.authorities.have_signed(end_entity, self.algorithms.all)
-            }
-            Err(Error::InvalidCertificate(CertificateError::InvalidPurposeContext { .. })) => {
-                self.authorities.have_signed(end_entity, self.algorithms.all)
-            }
-            _ => false,
+        let requirements = Requirements {
+            anchors: &self.anchors,
+            usage: Usage::Client,
+            now,
+            algorithms: self.algorithms.all,
         };
-        if (is_known || self.authorities.has(end_entity)) && certificate::is_usable(end_entity, Side::Client) {
-            // Go accepts these, too.
-        } else {
-            verified?;
-        }
+        taffrail_x509::verify(end_entity, intermediates, &requirements).map_err(chain_check::refuse_chain)?;
         for certificate in std::iter::once(end_entity).chain(intermediates) {
             self.check_revoked(certificate)?;
         }
@@ -102,7 +83,7 @@ impl ClientCertVerifier for ClientCheck {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.chain.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_tls12_signature(
@@ -111,22 +92,7 @@ impl ClientCertVerifier for ClientCheck {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(old) = of_version_1(certificate) else {
-            return self.chain.verify_tls12_signature(message, certificate, signature);
-        };
-        let key = &old.public_key().subject_public_key.data;
-        let of_scheme = self
-            .algorithms
-            .mapping
-            .iter()
-            .filter(|(scheme, _)| *scheme == signature.scheme);
-        match of_scheme
-            .flat_map(|(_, all)| *all)
-            .any(|by| by.verify_signature(key, message, signature.signature()).is_ok())
-        {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
-        }
+        chain_check::verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -135,23 +101,18 @@ impl ClientCertVerifier for ClientCheck {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match of_version_1(certificate) {
-            Some(old) => {
-                let key = SubjectPublicKeyInfoDer::from(old.public_key().raw);
-                verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms)
-            }
-            None => self.chain.verify_tls13_signature(message, certificate, signature),
-        }
+        chain_check::verify_tls13_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chain.supported_verify_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, date_time_ymd};
+    use x509_parser::prelude::X509Version;
 
     use super::super::testing::Authority;
     use super::*;
@@ -178,7 +139,7 @@ mod tests {
             let changed: Vec<u8> = certificate[..certificate.len() - 1]
                 .iter()
                 .copied()
-                .chain([0x55])
+                .chain([!certificate[certificate.len() - 1]])
                 .collect();
             assert!(!is_accepted(&changed.into()));
         }

@@ -18,7 +18,7 @@ use super::peer_stream::{PeerTlsStream, log_failure};
 use super::reject::LogQuota;
 use super::reloaded::Reloaded;
 use super::server_check::ServerCheck;
-use super::{ciphers, files, text};
+use super::{chain_check, ciphers, files, text};
 use crate::config::{KeyPair, Offer, Security, Url};
 
 /// Dials `http`, `https`, `unix` and `unixs` URLs.
@@ -75,7 +75,7 @@ impl Inner {
     async fn secure(&self, stream: impl ByteStream, url: &str, host: &str) -> io::Result<Box<dyn ByteStream>> {
         let config = self.config().map_err(io::Error::other)?.current().await;
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        match TlsConnector::from(config).connect(name, stream).await {
+        match chain_check::explained(TlsConnector::from(config).connect(name, stream)).await {
             Ok(stream) => Ok(Box::new(PeerTlsStream::new(stream, url.to_owned(), self.quota.clone()))),
             Err(error) => {
                 let message = text::of(&error);

@@ -1,15 +1,14 @@
 //! Reads certificates, keys and trusted CA certificates from PEM files.
 
-use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, SignatureVerificationAlgorithm};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
+use taffrail_x509::{Anchors, without_trust_settings};
 
 use super::{certificate, text};
 use crate::config::KeyPair;
@@ -20,12 +19,16 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>> {
 
 /// Returns at least one certificate.
 pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
+    Ok(with_trust_settings(path)?.into_iter().map(only_certificate).collect())
+}
+
+/// Returns at least one certificate, each followed by its OpenSSL trust settings if it has any.
+fn with_trust_settings(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let mut text = read(path)?;
     if let Some(plain) = without_trust(&text) {
         text = plain;
     }
-    let found = CertificateDer::pem_slice_iter(&text).map(|found| found.map(only_certificate));
-    let found: Result<Vec<_>, _> = found.collect();
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
     let found = found.with_context(|| format!("{} is not PEM", path.display()))?;
     ensure!(
         !found.is_empty(),
@@ -45,22 +48,7 @@ fn without_trust(text: &[u8]) -> Option<Vec<u8>> {
 
 /// Removes what OpenSSL has appended.
 fn only_certificate(der: CertificateDer<'static>) -> CertificateDer<'static> {
-    let length = match &der[..] {
-        [_, long @ 0x81..=0x84, rest @ ..] => {
-            let digits = usize::from(long & 0x7f);
-            let length = rest
-                .iter()
-                .take(digits)
-                .fold(0, |sum, byte| sum << 8 | usize::from(*byte));
-            2 + digits + length
-        }
-        [_, short, ..] => 2 + usize::from(*short),
-        _ => 0,
-    };
-    match der.get(..length) {
-        Some(certificate) => certificate.to_vec().into(),
-        None => der,
-    }
+    without_trust_settings(&der).to_vec().into()
 }
 
 fn key(path: &Path) -> Result<PrivateKeyDer<'static>> {
@@ -98,69 +86,39 @@ fn with_key(
     Ok(certified)
 }
 
-#[derive(Debug)]
-pub(super) struct Authorities {
-    pub roots: Arc<RootCertStore>,
-    /// A CA may present its own certificate. Go accepts it as an end-entity certificate, webpki does not.
-    themselves: HashSet<CertificateDer<'static>>,
+/// Reads the trusted CA file, or the system's CAs if there is none.
+pub(super) fn trusted(path: Option<&Path>) -> Result<Anchors> {
+    path.map_or_else(system_anchors, file_anchors)
+        .context("cannot use the trusted CA file")
 }
 
-impl Authorities {
-    pub fn read(path: Option<&Path>) -> Result<Self> {
-        let (certificates, whose) = match path {
-            Some(path) => (certificates(path)?, path.display().to_string()),
-            None => (system(), "the system's authorities".to_owned()),
-        };
-        let mut roots = RootCertStore::empty();
-        for certificate in &certificates {
-            let added = roots.add(certificate.clone());
-            ensure!(
-                path.is_none() || added.is_ok(),
-                "{whose} contains an invalid certificate: {added:?}"
-            );
-        }
-        ensure!(!roots.is_empty(), "no certificate found in {whose}");
-        Ok(Authorities {
-            roots: Arc::new(roots),
-            themselves: certificates.into_iter().collect(),
-        })
+fn file_anchors(path: &Path) -> Result<Anchors> {
+    let mut anchors = Anchors::default();
+    for (certificate, position) in with_trust_settings(path)?.iter().zip(1..) {
+        anchors.add(certificate).with_context(|| {
+            let path = path.display();
+            format!("{path} contains an invalid certificate at position {position}, remove or replace it")
+        })?;
     }
-
-    pub fn has(&self, certificate: &CertificateDer<'_>) -> bool {
-        self.themselves.contains(certificate)
-    }
-
-    /// Returns whether one of the authorities itself has signed a certificate. Those that may only sign some names do not
-    /// count.
-    pub fn have_signed(&self, certificate: &CertificateDer<'_>, by: &[&dyn SignatureVerificationAlgorithm]) -> bool {
-        let Some(certificate) = certificate::parse(certificate) else {
-            return false;
-        };
-        let (signed, signature) = (certificate.tbs_certificate.as_ref(), &certificate.signature_value.data);
-        let mut authorities = self.themselves.iter().filter_map(certificate::parse);
-        authorities.any(|authority| {
-            let key = &authority.public_key().subject_public_key.data;
-            authority.subject().as_raw() == certificate.issuer().as_raw()
-                && authority.validity().is_valid()
-                && matches!(authority.name_constraints(), Ok(None))
-                && by.iter().any(|by| by.verify_signature(key, signed, signature).is_ok())
-        })
-    }
+    Ok(anchors)
 }
 
-fn system() -> Vec<CertificateDer<'static>> {
+fn system_anchors() -> Result<Anchors> {
     let found = rustls_native_certs::load_native_certs();
     for error in found.errors {
         tracing::warn!(%error, "some of the system's authorities cannot be read");
     }
-    found.certs
-}
-
-/// Reads the CA file. Errors name the flag it belongs to.
-pub(super) fn trusted(path: Option<&Path>) -> Result<Arc<Authorities>> {
-    Authorities::read(path)
-        .context("cannot use the trusted CA file")
-        .map(Arc::new)
+    let mut anchors = Anchors::default();
+    for certificate in found.certs {
+        if let Err(error) = anchors.add(&certificate) {
+            tracing::debug!(%error, "skipped one of the system's authorities");
+        }
+    }
+    ensure!(
+        anchors.subjects().next().is_some(),
+        "no certificate found in the system's authorities"
+    );
+    Ok(anchors)
 }
 
 #[cfg(test)]
@@ -178,13 +136,17 @@ mod tests {
     }
 
     #[test]
-    fn notes_of_openssl_about_trust_are_ignored() {
+    fn trust_settings_are_not_sent_with_a_certificate() {
         let marked = b"-----BEGIN TRUSTED CERTIFICATE-----\nMAA=\n-----END TRUSTED CERTIFICATE-----\n";
         let plain = b"-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
         assert_eq!(without_trust(marked).as_deref(), Some(&plain[..]));
         assert_eq!(without_trust(plain), None);
-        for header in [&b"\x30\x02"[..], b"\x30\x81\x02", b"\x30\x82\x00\x02"] {
-            let certificate = [header, b"ab"].concat();
+        for (header, length) in [
+            (&b"\x30\x02"[..], 2),
+            (b"\x30\x81\x80", 128),
+            (b"\x30\x82\x01\x00", 256),
+        ] {
+            let certificate = [header, &vec![0; length]].concat();
             let with_notes = [&certificate[..], b"\x30\x00"].concat();
             assert_eq!(&only_certificate(with_notes.into())[..], certificate);
             let cut = certificate[..certificate.len() - 1].to_vec();

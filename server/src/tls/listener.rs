@@ -17,7 +17,7 @@ use tokio_rustls::server::TlsStream;
 use super::client_check::ClientCheck;
 use super::reject::{LogQuota, Rejected};
 use super::reloaded::Reloaded;
-use super::{certificate, ciphers, files, hosts};
+use super::{certificate, chain_check, ciphers, files, hosts};
 use crate::config::{Offer, Security};
 
 /// etcd's tlsHandshakeTimeout.
@@ -96,7 +96,7 @@ impl TlsListener {
         let hello = LazyConfigAcceptor::new(Acceptor::default(), io).await;
         let hello = hello.map_err(|error| Rejected::new(&error, String::new()))?;
         let server_name = hello.client_hello().server_name().unwrap_or_default().to_owned();
-        let stream = hello.into_stream(config).await;
+        let stream = chain_check::explained(hello.into_stream(config)).await;
         let stream = stream.map_err(|error| Rejected::new(&error, server_name.clone()))?;
         let leaf = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         if let (true, Some(leaf), Some(remote)) = (self.check_hosts, leaf, remote) {

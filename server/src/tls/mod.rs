@@ -7,6 +7,7 @@
 
 mod auto;
 mod certificate;
+mod chain_check;
 mod ciphers;
 mod client_check;
 mod crl;

@@ -1,16 +1,17 @@
-//! Verifies the certificate of a member that was dialled.
+//! Verifies the certificate of a server that was dialled.
 
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
-use rustls::client::WebPkiServerVerifier;
+use anyhow::Result;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
+use taffrail_x509::{Anchors, Requirements, Usage};
 
-use super::certificate::{self, Side};
-use super::files::{Authorities, trusted};
+use super::certificate;
+use super::chain_check::{refuse, refuse_chain, verify_tls12_signature, verify_tls13_signature};
+use super::files::trusted;
 use crate::config::{AllowedNames, Security};
 
 #[derive(Debug)]
@@ -23,7 +24,7 @@ pub(super) struct ServerCheck {
 enum Chain {
     /// Generated certificates cannot be verified. They protect against eavesdropping, not against impersonation.
     Anybody,
-    Known(Arc<WebPkiServerVerifier>, Arc<Authorities>, AllowedNames),
+    Known(Anchors, AllowedNames),
 }
 
 impl ServerCheck {
@@ -31,25 +32,9 @@ impl ServerCheck {
         let chain = if security.auto {
             Chain::Anybody
         } else {
-            let authorities = trusted(security.authorities.as_deref())?;
-            let roots = authorities.roots.clone();
-            let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider.clone()).build();
-            let verifier = verifier.context("cannot verify with the trusted CA file")?;
-            Chain::Known(verifier, authorities, security.allowed.clone())
+            Chain::Known(trusted(security.authorities.as_deref())?, security.allowed.clone())
         };
         Ok(Arc::new(ServerCheck { chain, provider }))
-    }
-}
-
-/// Verifies a CA that presents its own certificate.
-fn verify_own_certificate(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), Error> {
-    if !certificate::is_usable(certificate, Side::Server) {
-        return Err(CertificateError::Expired.into());
-    }
-    if certificate::is_valid_for(certificate, &name.to_str()) {
-        Ok(())
-    } else {
-        Err(CertificateError::NotValidForName.into())
     }
 }
 
@@ -59,16 +44,23 @@ impl ServerCertVerifier for ServerCheck {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Chain::Known(verifier, authorities, allowed) = &self.chain else {
+        let Chain::Known(anchors, allowed) = &self.chain else {
             return Ok(ServerCertVerified::assertion());
         };
-        if authorities.has(end_entity) {
-            verify_own_certificate(end_entity, name)?;
-        } else {
-            verifier.verify_server_cert(end_entity, intermediates, name, ocsp, now)?;
+        let requirements = Requirements {
+            anchors,
+            usage: Usage::Server,
+            now,
+            algorithms: self.provider.signature_verification_algorithms.all,
+        };
+        let leaf = taffrail_x509::verify(end_entity, intermediates, &requirements).map_err(refuse_chain)?;
+        let host = name.to_str();
+        if !leaf.is_valid_for(&host) {
+            let why = certificate::mismatch_text(&certificate::names(end_entity), &host);
+            return Err(refuse(CertificateError::NotValidForName, why));
         }
         certificate::check_allowed(allowed, end_entity)?;
         Ok(ServerCertVerified::assertion())

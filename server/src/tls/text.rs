@@ -52,51 +52,13 @@ pub(super) fn of_tls(error: &Error) -> String {
     }
 }
 
+/// Handles the errors that `chain_check` does not explain.
 fn of_certificate(error: &CertificateError) -> String {
-    let why = match error {
-        // Only our own rules for client certificates return this variant without names.
-        CertificateError::NotValidForName => return "client certificate authentication failed".to_owned(),
-        CertificateError::Other(error) if error.0.to_string().starts_with("transport: ") => return error.0.to_string(),
-        CertificateError::NotValidForNameContext { expected, presented } => {
-            let names: Vec<&str> = presented.iter().map(|name| bare(name)).collect();
-            format!(
-                "certificate is valid for {}, not {}",
-                names.join(", "),
-                expected.to_str()
-            )
-        }
-        CertificateError::UnknownIssuer => "certificate signed by unknown authority".to_owned(),
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "certificate has expired or is not yet valid: it has expired".to_owned()
-        }
-        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "certificate has expired or is not yet valid: it is not yet valid".to_owned()
-        }
-        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "certificate specifies an incompatible key usage".to_owned()
-        }
-        CertificateError::Other(error) => return of_webpki(&error.0.to_string()),
-        other => other.to_string(),
-    };
-    format!("tls: failed to verify certificate: x509: {why}")
-}
-
-/// Names the remedy for certificates that Go accepts.
-fn of_webpki(why: &str) -> String {
-    let why = match why {
-        "UnsupportedCertVersion" => {
-            "the certificate has version 1: create it again with extensions, for example with -extfile of openssl x509"
-        }
-        "CaUsedAsEndEntity" => "the certificate is one of an authority: create it again without CA:TRUE",
-        other => other,
-    };
-    format!("tls: failed to verify certificate: x509: {why}")
-}
-
-/// Returns the name in webpki's `DnsName("name")` or `IpAddress(address)`.
-fn bare(name: &str) -> &str {
-    let inner = name.split_once('(').map_or(name, |(_, rest)| rest);
-    inner.trim_end_matches(')').trim_matches('"')
+    match error {
+        CertificateError::NotValidForName => "client certificate authentication failed".to_owned(),
+        CertificateError::Other(error) => error.0.to_string(),
+        other => format!("tls: failed to verify certificate: x509: {other}"),
+    }
 }
 
 /// Returns Go's text for an alert (RFC 8446 section 6.2).
@@ -146,35 +108,12 @@ mod tests {
                 "client certificate authentication failed",
             ),
             (
-                CertificateError::UnknownIssuer.into(),
-                "tls: failed to verify certificate: x509: certificate signed by unknown authority",
-            ),
-            (
-                CertificateError::Other(rustls::OtherError(std::sync::Arc::new(io::Error::other(
-                    "CaUsedAsEndEntity",
-                ))))
-                .into(),
-                "tls: failed to verify certificate: x509: the certificate is one of an authority: create it again without \
-                 CA:TRUE",
-            ),
-            (
                 Error::InvalidMessage(InvalidMessage::InvalidContentType),
                 "tls: first record does not look like a TLS handshake",
             ),
         ] {
             assert_eq!(text_of(error), text);
         }
-    }
-
-    #[test]
-    fn the_names_of_a_mismatched_certificate_are_listed() {
-        let error = CertificateError::NotValidForNameContext {
-            expected: rustls::pki_types::ServerName::try_from("10.0.0.1").expect("valid"),
-            presented: vec!["DnsName(\"localhost\")".into(), "IpAddress(127.0.0.1)".into()],
-        };
-        let text =
-            "tls: failed to verify certificate: x509: certificate is valid for localhost, 127.0.0.1, not 10.0.0.1";
-        assert_eq!(text_of(error.into()), text);
     }
 
     #[test]
