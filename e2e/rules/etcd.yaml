@@ -150,3 +150,13 @@ tests:
     promql_expr_test:
       - { expr: &etcdDatabaseHighFragmentationRatio 'count by (cluster) (ALERTS{alertname="etcdDatabaseHighFragmentationRatio", alertstate="firing"})', eval_time: 5m, exp_samples: [] }
       - { expr: *etcdDatabaseHighFragmentationRatio, eval_time: 15m, exp_samples: [{ labels: '{cluster="sick"}', value: 1 }] }
+  - name: TaffrailSplitBrain
+    interval: 1m
+    input_series:
+      - { series: 'taffrail_split_brain{cluster="majority",pod="majority-1"}', values: '1x10' }
+      - { series: 'taffrail_split_brain{cluster="well",pod="well-1"}', values: '0x10' }
+      - { series: 'taffrail_removed_peer_requests_total{cluster="survivor",pod="survivor-1"}', values: '0+1000x10' }
+      - { series: 'taffrail_removed_peer_requests_total{cluster="well",pod="well-1"}', values: '0 80x9' }
+    promql_expr_test:
+      - { expr: &TaffrailSplitBrain 'count by (cluster) (ALERTS{alertname="TaffrailSplitBrain", alertstate="firing"})', eval_time: 2m, exp_samples: [] }
+      - { expr: *TaffrailSplitBrain, eval_time: 4m, exp_samples: [{ labels: '{cluster="majority"}', value: 1 }, { labels: '{cluster="survivor"}', value: 1 }] }

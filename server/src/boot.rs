@@ -19,7 +19,7 @@ use crate::data_dir::{DataDir, Identity, LockedDir};
 use crate::open_files::OpenFiles;
 use crate::serve::{ClientRuntimes, ListenerThreads, Listeners};
 use crate::tls::Tls;
-use crate::{etcd_dir, telemetry};
+use crate::{etcd_dir, removal, telemetry};
 
 /// Timeout for exporting the last traces at shutdown.
 const TRACES_FLUSH_MAX: Duration = Duration::from_secs(1);
@@ -80,8 +80,13 @@ async fn run_member(config: Config, threads: &ListenerThreads) -> Result<()> {
     };
     let files = OpenFiles::raise_limit();
     let mut listeners = Listeners::open(&config, &tls, files, threads)?;
-    let (node, member) = start_member(&config, &dir, dialer, files).await?;
-    let peers = listeners.serve_peers(&node.peer_service(), &config);
+    removal::refuse_reported(&dir, config.node.force_new_cluster.is_some())?;
+    let (node, member) = match start_member(&config, &dir, dialer, files).await {
+        Ok(started) => started,
+        Err(error) => return removal::record_or_fail(&dir, error),
+    };
+    removal::forget_report(&dir)?;
+    let peers = listeners.serve_peers(&node.peer_service(), &member, &config);
     if config.initial_corrupt_check {
         member.check_initially().await?;
     }
@@ -104,7 +109,7 @@ async fn run_member(config: Config, threads: &ListenerThreads) -> Result<()> {
     tokio::select! {
         () = serve => {}
         cause = member.failed() => return Err(anyhow!("stopped to prevent data loss: {cause}")),
-        () = node.removed() => leave_cluster(&dir)?,
+        evidence = node.removed() => removal::record(&dir, evidence)?,
         signal = stop_signal() => tracing::info!(signal = signal?, "received signal, shutting down"),
     }
     stopping.store(true, Ordering::Relaxed);
@@ -162,12 +167,6 @@ fn warn_ignored(founding: &InitialMembersSource) {
     if matches!(founding, InitialMembersSource::Discovered(_)) {
         tracing::warn!("discovery token is ignored since cluster already initialized; valid logs are found");
     }
-}
-
-fn leave_cluster(dir: &DataDir) -> Result<()> {
-    tracing::warn!("the member has been permanently removed from the cluster");
-    tracing::info!("the data-dir used by this member must be removed");
-    dir.mark_removed()
 }
 
 /// Opens the store and the raft log and starts the member.

@@ -4,6 +4,7 @@
 //! DATA/member/LOCK           locked while a process uses the directory
 //! DATA/member/identity.json  member and cluster ids; written before anything else
 //! DATA/member/removed        exists once the member knows that it was removed from its cluster
+//! DATA/member/removal-reported  exists once a peer has reported that removal
 //! DATA/member/snap           empty; keeps etcd from starting here
 //! DATA/member/wal/           segments of the raft log
 //! DATA/member/store/         the state
@@ -13,7 +14,7 @@ use std::collections::hash_map::RandomState;
 use std::fs::{self, File, TryLockError};
 use std::hash::{BuildHasher, Hasher};
 use std::io::Write;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -64,7 +65,7 @@ pub struct Identity {
 }
 
 /// Only the existence of this file matters.
-const REMOVED: &str = "removed";
+pub const REMOVED: &str = "removed";
 
 impl DataDir {
     /// Creates the directory if it is missing, and locks it. Each error says what to do: directory in use, owned by
@@ -97,9 +98,13 @@ impl DataDir {
         Ok(dir)
     }
 
-    /// Records durably that the member was removed, so that it never takes part in the cluster again.
-    pub fn mark_removed(&self) -> Result<()> {
-        let path = self.root.join(REMOVED);
+    /// Returns the path of an empty file whose existence records a fact.
+    pub fn marker(&self, name: &str) -> PathBuf {
+        self.root.join(name)
+    }
+
+    pub fn create_marker(&self, name: &str) -> Result<()> {
+        let path = self.marker(name);
         let written = File::create(&path).and_then(|file| file.sync_all());
         written.with_context(|| format!("cannot write {}", path.display()))?;
         sync_dir(&self.root)
@@ -203,6 +208,21 @@ fn refuse_removed(data_dir: &Path, root: &Path) -> Result<()> {
         data_dir.display()
     );
     Ok(())
+}
+
+/// Adds the user of this process and the owner of the directory to a permission error, if they differ.
+pub fn explain_permissions(error: anyhow::Error, data_dir: &Path) -> anyhow::Error {
+    let mut io_errors = error.chain().filter_map(|cause| cause.downcast_ref::<std::io::Error>());
+    let is_denied = io_errors.any(|cause| cause.kind() == std::io::ErrorKind::PermissionDenied);
+    let user = rustix::process::geteuid().as_raw();
+    match fs::metadata(data_dir).map(|metadata| metadata.uid()) {
+        Ok(owner) if is_denied && owner != user => anyhow::anyhow!(
+            "{error:#}. This process runs as user {user}, but {} belongs to user {owner}: run it as that user, or change \
+             the owner. In kubeadm's static pod, use Taffrail's kubeadm image, which runs as root",
+            data_dir.display()
+        ),
+        _ => error,
+    }
 }
 
 /// Only the owner may read the directory, as in etcd.
@@ -338,7 +358,7 @@ mod tests {
     #[test]
     fn a_removed_member_does_not_start_again() {
         let dir = tempfile::tempdir().expect("temp dir");
-        open(dir.path()).expect("fresh").mark_removed().expect("marked");
+        open(dir.path()).expect("fresh").create_marker(REMOVED).expect("marked");
         let refusal = refusal(dir.path());
         let sentence = "the member has been permanently removed from the cluster: ";
         assert!(refusal.starts_with(sentence), "{refusal}");

@@ -14,6 +14,7 @@ mod hex;
 mod memory;
 mod open_files;
 mod proxy;
+mod removal;
 mod serve;
 mod telemetry;
 mod tls;
@@ -65,7 +66,8 @@ fn member(settings: &Settings) -> ExitCode {
         for gate in config::ignored_features(settings) {
             tracing::warn!("feature gate {gate} has no effect and is ignored");
         }
-        boot::run(config, settings)
+        let dir = config.data_dir.clone();
+        boot::run(config, settings).map_err(|error| data_dir::explain_permissions(error, &dir))
     });
     let Err(error) = result else { return ExitCode::SUCCESS };
     telemetry::log_fatal(&error);

@@ -178,3 +178,19 @@ groups:
             {{ $labels.job }}, member {{ $labels.instance }}: only {{ $value | humanizePercentage }} of the
             allocated space is in use.
           runbook_url: docs/operations/alerts/etcd.md#etcddatabasehighfragmentationratio
+  # These metrics exist only in Taffrail members.
+  - name: taffrail-members
+    rules:
+      - alert: TaffrailSplitBrain
+        expr: |
+          max without (instance, pod) (
+            taffrail_split_brain == 1 or rate(taffrail_removed_peer_requests_total[2m]) > 0.1
+          )
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: Removed members are running as a second cluster.
+          description: >-
+            {{ $labels.job }}: members that a forced recovery removed are still running. Both sides accept writes, and
+            their data diverge.
+          runbook_url: docs/operations/alerts/etcd.md#taffrailsplitbrain

@@ -78,6 +78,13 @@ async fn a_member_that_lost_its_data_refuses_to_start() {
     cluster.wipe(followers[0]).unwrap();
     let exit = cluster.run_refused(followers[0]).await;
     assert_failed(exit, &["has already been bootstrapped"]);
+    cluster
+        .start_with(followers[0], &["--initial-cluster-state=existing"])
+        .unwrap();
+    assert_failed(
+        cluster.exit(followers[0]).await,
+        &["has already been bootstrapped", "member remove"],
+    );
     let (leader, _) = cluster.roles().await;
     cluster.client(leader).put(put("k", "w")).await;
     assert_eq!(cluster.client(followers[1]).text("k").await.as_deref(), Some("w"));

@@ -13,5 +13,6 @@ mod leases;
 mod membership;
 mod no_quorum;
 mod removing_members;
+mod scripts;
 mod snapshots;
 mod tls;

@@ -90,3 +90,24 @@ async fn an_update_changes_only_the_peer_url() {
         assert!(!updated.is_learner && !updated.name.is_empty());
     }
 }
+
+#[tokio::test]
+async fn members_serve_between_the_update_of_their_peer_urls_and_their_restart() {
+    let cluster = three().await;
+    let (leader, followers) = cluster.roles().await;
+    for member in 0..3 {
+        let id = cluster.client(member).member_id().await;
+        update(
+            cluster.client(leader),
+            id,
+            &cluster.peer_url(member).replace("http", "https"),
+        )
+        .await
+        .unwrap();
+    }
+    // Nobody has forwarded a request to the next leader yet, so that needs new connections.
+    let target_id = cluster.client(followers[0]).member_id().await;
+    let request = taffrail_proto::etcdserverpb::MoveLeaderRequest { target_id };
+    cluster.client(leader).maintenance().move_leader(request).await.unwrap();
+    assert_others_serve(&cluster, &[0, 1, 2]).await;
+}

@@ -117,7 +117,8 @@ async fn check_starts(mut members: impl Members, is_stock: bool) {
         let lost = Exits("Was the raft log corrupted, truncated, or lost?");
         (lost, lost, Serves(3))
     } else {
-        (Exits(OTHER_DATA), Silent, Silent)
+        let empty = Exits("has already been bootstrapped");
+        (Exits(OTHER_DATA), empty, empty)
     };
     // For stock etcd, it is a race whether running peers reach the member before it serves alone.
     let peers_of_bootstrap = if is_stock { Peers::Stopped } else { Peers::Unchanged };

@@ -32,7 +32,7 @@ use services::health;
 pub use caller::{ClientCertificate, Encrypted};
 pub use decompress::decompress;
 pub use grpc::{Grpc, GrpcResponseFuture};
-pub use http::{Allowlist, HttpConfig, client_routes, metrics_routes};
+pub use http::{Allowlist, HttpConfig, client_routes, metrics_routes, peer_routes, redirect_to_clean_path};
 pub use metrics::Metrics;
 pub use overload::{ClientId, OverloadConfig};
 pub use profile::{SampledAllocator, start_sampling};

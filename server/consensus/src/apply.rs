@@ -239,7 +239,7 @@ impl ApplyThread {
                 Err(error) => tracing::error!(error, "could not read a membership"),
             }
             self.membership = Some(bytes.clone());
-            self.registry.set_removed(removed(bytes));
+            self.registry.add_removed(removed(bytes));
         }
     }
 
@@ -255,7 +255,7 @@ impl ApplyThread {
         self.shared.set_only_member(None);
         self.waiters.on_state_installed();
         if let Some(bytes) = &self.membership {
-            self.registry.set_removed(removed(bytes));
+            self.registry.add_removed(removed(bytes));
         }
         self.shared.applied(applied_state.position);
         self.metrics.snapshot_persisted(start.elapsed());
@@ -265,7 +265,7 @@ impl ApplyThread {
 }
 
 /// Returns the IDs of removed members in a stored membership.
-pub fn removed(membership: &[u8]) -> BTreeSet<u64> {
+fn removed(membership: &[u8]) -> BTreeSet<u64> {
     membership::removed(membership).unwrap_or_default()
 }
 

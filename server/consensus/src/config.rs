@@ -24,8 +24,8 @@ pub struct NodeConfig {
 /// The settings that do not come from the data directory.
 #[derive(Debug, Clone)]
 pub struct NodeSettings {
-    /// Makes this member, with this address, the only one of a cluster that lost its quorum. The data is kept.
-    pub force_new_cluster: Option<Peer>,
+    /// Makes this member the only one of a cluster that lost its quorum. The data is kept.
+    pub force_new_cluster: Option<ForceNewCluster>,
     pub heartbeat_interval: Duration,
     pub election_timeout: Duration,
     /// A candidate first asks the others whether it could win.
@@ -39,6 +39,14 @@ pub struct NodeSettings {
     pub log: LogSizes,
     /// Skips every fsync. Data may be lost on power failure.
     pub unsafe_no_fsync: bool,
+}
+
+/// The peer URLs of the survivor of a forced recovery.
+#[derive(Debug, Clone)]
+pub struct ForceNewCluster {
+    pub peer_urls: Vec<String>,
+    /// Whether the user gave these URLs. If they are only the default, the stored ones are kept.
+    pub peer_urls_are_explicit: bool,
 }
 
 /// Sizes of the raft log in bytes. The defaults suit every cluster. Simulations use smaller ones, to reach the limits.

@@ -14,6 +14,8 @@ pub enum StartError {
     State(String),
     #[error("raft could not start: {0}")]
     Raft(String),
+    #[error("member {0:x} reports that this member was removed")]
+    RemovalReported(u64),
 }
 
 impl From<OpenLogError> for StartError {

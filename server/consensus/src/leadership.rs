@@ -2,7 +2,7 @@
 //! membership changes, and transfers leadership.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
+
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -14,15 +14,13 @@ use tokio::sync::watch;
 use crate::error::{ChangeError, MoveLeaderError};
 use crate::node::{Leadership, NodeInner, Raft};
 use crate::peer::PeerRegistry;
+use crate::removal::{Removal, RemovalReports, Verdict};
 use crate::shared::{FatalCause, NodeState};
 use crate::types::position;
 use crate::{Node, membership};
 
 /// A removed member continues for this long, so that it can answer open requests and pass on its entries.
 const LEAVE_AFTER: Duration = Duration::from_secs(1);
-
-/// Number of election timeouts within which a member finds a leader if it still belongs to the cluster.
-const LEADERLESS_ELECTIONS: u32 = 3;
 
 pub struct RaftMonitor {
     pub raft: Raft,
@@ -34,8 +32,7 @@ pub struct RaftMonitor {
     pub latest_term: LatestTerm,
     pub was_member: bool,
     pub leading_since: Option<Instant>,
-    /// When a leader was last known, or when this member started.
-    pub last_leader_at: Instant,
+    pub removal_reports: RemovalReports,
 }
 
 impl RaftMonitor {
@@ -106,16 +103,26 @@ impl RaftMonitor {
         alone || since < timeout || seen.last_quorum_acked.is_some_and(|at| at.elapsed() < timeout)
     }
 
-    /// Another member reports that this one was removed. A single member may be wrong, for example if it was forced
-    /// into a cluster of its own while the others go on. So the report counts only while this member has no leader.
     fn check_reported_removal(&mut self, has_leader: bool) {
-        let reported_removed = self.registry.reported_removed.swap(false, Ordering::AcqRel);
-        if has_leader {
-            self.last_leader_at = Instant::now();
-        } else if reported_removed
-            && self.last_leader_at.elapsed() > LEADERLESS_ELECTIONS * self.registry.timing.election
-        {
-            self.registry.removed.send_replace(true);
+        let reporter = self.registry.take_removal_reporter();
+        let split_brain = &self.registry.metrics.split_brain;
+        match self.removal_reports.judge(reporter, has_leader, Instant::now()) {
+            Verdict::Continue => {
+                split_brain.set(0);
+            }
+            Verdict::Leave { reporter } => {
+                self.registry.removed.send_replace(Some(Removal::ReportedBy(reporter)));
+            }
+            Verdict::SplitBrain { reporter } => {
+                if split_brain.set(1) == 0 {
+                    tracing::error!(
+                        remote_peer_id = format!("{reporter:016x}"),
+                        "split brain: this member has a leader, but a peer reports that it was removed, probably by \
+                         --force-new-cluster. Two clusters with the same ID accept writes. Save a snapshot of each, then \
+                         stop the one that clients should not use"
+                    );
+                }
+            }
         }
     }
 
@@ -124,7 +131,7 @@ impl RaftMonitor {
             let registry = self.registry.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(LEAVE_AFTER).await;
-                registry.removed.send_replace(true);
+                registry.removed.send_replace(Some(Removal::Committed));
             });
         }
         self.was_member = is_member;

@@ -20,6 +20,7 @@ mod metrics;
 mod node;
 mod peer;
 mod read_index;
+mod removal;
 mod shared;
 mod snapshot;
 mod stalls;
@@ -34,7 +35,7 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub use config::{LogSizes, NodeConfig, NodeSettings};
+pub use config::{ForceNewCluster, LogSizes, NodeConfig, NodeSettings};
 pub use error::{ChangeError, ConsensusError, MoveLeaderError, PeerRequestError, StartError};
 pub use leadership::Follower;
 pub use membership::{StoredMembers, first_membership};
@@ -45,5 +46,6 @@ pub use peer::{
     ByteStream, ClusterDescription, DescribeError, Dialer, KnownMember, Peer, PeerIdentity, PeerService, PlainDialer,
     discover,
 };
+pub use removal::Removal;
 pub use shared::{ProposalCounts, RaftProgress};
 pub use state::{ReplicatedState, StateListener};

@@ -7,10 +7,11 @@ use openraft::Membership;
 use serde::{Deserialize, Serialize};
 use taffrail_store::{Content, Entry, Position};
 
-use crate::config::NodeConfig;
+use crate::config::{ForceNewCluster, NodeConfig};
 use crate::error::StartError;
 use crate::log::{Log, SavedVote};
 use crate::peer::Peer;
+use crate::state::AppliedState;
 use crate::types::{StoredMembership, log_id};
 
 /// A stored membership.
@@ -119,10 +120,63 @@ pub async fn bootstrap_new_cluster(log: &Log, config: &NodeConfig) -> Result<boo
     Ok(true)
 }
 
+/// The members as a starting member knows them from its state and its log.
+#[derive(Default)]
+pub struct KnownMembers {
+    /// The newest membership, which may not be committed.
+    pub peers: BTreeMap<u64, Peer>,
+    /// Members whose removal is final.
+    pub removed: BTreeSet<u64>,
+}
+
+impl KnownMembers {
+    pub fn read(log: &Log, applied: &AppliedState, member_id: u64) -> Result<Self, String> {
+        const BATCH_BYTES_MAX: usize = 1 << 20;
+        let mut known = Self::default();
+        if let Some((_, bytes)) = &applied.membership {
+            let StoredMembers { peers, removed, .. } = read(bytes)?;
+            known = Self { peers, removed };
+        }
+        let mut seen: BTreeSet<u64> = known.peers.keys().copied().collect();
+        let mut unapplied = applied.position.index + 1..log.state().last.index + 1;
+        while !unapplied.is_empty() {
+            let entries = log
+                .read(unapplied.clone(), BATCH_BYTES_MAX)
+                .map_err(|error| error.to_string())?;
+            unapplied.start = entries.last().map_or(unapplied.end, |entry| entry.position.index + 1);
+            for entry in entries {
+                let Content::Membership(bytes) = entry.content else {
+                    continue;
+                };
+                known.peers = read(&bytes)?.peers;
+                seen.extend(known.peers.keys());
+                // A single member is its own quorum. So a survivor refuses the others before it has replayed its log.
+                if known.peers.keys().eq([&member_id]) {
+                    known.removed.extend(seen.iter().filter(|id| **id != member_id));
+                }
+            }
+        }
+        Ok(known)
+    }
+}
+
 /// Makes this member the only one in the cluster. The content of the log is kept.
 ///
 /// The entry gets a new term, so that it cannot be mistaken for one of the old cluster.
-pub async fn force_new_cluster(log: &Log, config: &NodeConfig, peer: Peer) -> Result<(), StartError> {
+pub async fn force_new_cluster(
+    log: &Log,
+    config: &NodeConfig,
+    force: &ForceNewCluster,
+    known: &KnownMembers,
+) -> Result<(), StartError> {
+    let peer_urls = match known.peers.get(&config.identity.member_id) {
+        Some(stored) if !force.peer_urls_are_explicit => stored.peer_urls.clone(),
+        _ => force.peer_urls.clone(),
+    };
+    let peer = Peer {
+        peer_urls,
+        learner: false,
+    };
     let state = log.state();
     let term = state.vote.map_or(0, |vote| vote.term).max(state.last.term) + 1;
     let vote = SavedVote {

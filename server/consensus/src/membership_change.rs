@@ -6,6 +6,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use crate::Node;
 use crate::error::ChangeError;
 use crate::peer::Peer;
+use crate::removal::Removal;
 
 /// One change of the membership. Changes are made one after the other.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,10 +112,16 @@ impl Node {
     }
 
     /// Resolves once this member has learned that it was removed from its cluster. The process must then end.
-    pub async fn removed(&self) {
+    pub async fn removed(&self) -> Removal {
         let mut removed = self.inner.registry.removed.subscribe();
-        if removed.wait_for(|removed| *removed).await.is_err() {
-            std::future::pending().await
+        let removal = removed
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|removal| *removal);
+        match removal {
+            Some(removal) => removal,
+            None => std::future::pending().await,
         }
     }
 }

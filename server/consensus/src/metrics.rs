@@ -91,6 +91,10 @@ metrics! {
         received_save: Histogram = histogram(0.1, 10) => "etcd_snap_db_save_total_duration_seconds",
         /// 1 while a received snapshot replaces the store
         installing: Gauge => "etcd_server_snapshot_apply_in_progress_total",
+        /// 1 while this member has a leader although a peer reports its removal
+        split_brain: Gauge => "taffrail_split_brain",
+        /// Requests of removed members that were refused
+        removed_peer_requests: Counter => "taffrail_removed_peer_requests",
         /// Bytes sent to peers
         sent_bytes: PeerCounter => "etcd_network_peer_sent_bytes",
         /// Bytes received from peers

@@ -6,18 +6,19 @@ use std::sync::{Arc, Mutex};
 use taffrail_store::Position;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::apply::{ApplyQueue, ApplyThread, OnlyMember, is_only_member, removed};
+use crate::apply::{ApplyQueue, ApplyThread, OnlyMember, is_only_member};
 use crate::config::{NodeConfig, NodeSettings};
 use crate::error::StartError;
 use crate::forward::{Forwarder, PendingForwards};
 use crate::leadership::{LatestTerm, RaftMonitor, manage_members};
 use crate::log::disk::LogDisk;
 use crate::log::{Log, LogOptions, RealDisk};
-use crate::membership;
+use crate::membership::{self, KnownMembers};
 use crate::metrics::NodeMetrics;
 use crate::node::{Leadership, Node, NodeInner, OpenLog, Raft};
 use crate::peer::{Dialer, PeerNetwork, PeerRegistry, PlainDialer, ping_peers};
 use crate::read_index::{self, ReadIndexRounds};
+use crate::removal::{RemovalReports, ask_peers};
 use crate::shared::{FatalCause, NodeState};
 use crate::stalls::watch_stalls;
 use crate::state::{AppliedState, Apply, ReplicatedState, StateReader};
@@ -91,8 +92,17 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
     catch_up_log(&log, &applied_state).await?;
     check(&log, applied_state.position)?;
     let founded = membership::bootstrap_new_cluster(&log, &config).await?;
-    if let Some(peer) = config.settings.force_new_cluster.clone() {
-        membership::force_new_cluster(&log, &config, peer).await?;
+    let read_members = || KnownMembers::read(&log, &applied_state, member_id).map_err(StartError::Log);
+    let mut known = read_members()?;
+    // Raft has not started, so a removed member neither votes nor serves. Without a vote, the member is new or restored.
+    if log.state().vote.is_some()
+        && let Some(reporter) = ask_peers(&config, &known.peers, &dialer).await
+    {
+        return Err(StartError::RemovalReported(reporter));
+    }
+    if let Some(force) = &config.settings.force_new_cluster {
+        membership::force_new_cluster(&log, &config, force, &known).await?;
+        known = read_members()?;
     }
     // A raft snapshot at this position is reported from now on, so it must be durable.
     persist(state.clone(), metrics.clone())
@@ -109,7 +119,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
         metrics.clone(),
     );
     let membership = applied_state.membership.map(|(_, bytes)| bytes);
-    registry.set_removed(membership.as_deref().map_or_else(Default::default, removed));
+    registry.add_removed(known.removed);
     let start_term = log.state().vote.map_or(0, |vote| vote.term).max(log.state().last.term);
     let only_member = OnlyMember {
         member_id,
@@ -178,7 +188,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
         latest_term: LatestTerm::at_startup(start_term),
         was_member: false,
         leading_since: None,
-        last_leader_at: std::time::Instant::now(),
+        removal_reports: RemovalReports::new(timing.election, std::time::Instant::now()),
     };
     tokio::spawn(watch.run());
     let inner = Arc::new(NodeInner {

@@ -123,6 +123,11 @@ impl Settings {
         words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
     }
 
+    /// Returns whether the flag was set, even if to its default.
+    pub fn is_given(&self, name: &str) -> bool {
+        self.given.contains_key(name)
+    }
+
     /// Returns whether the flag has another value than its default.
     pub fn is_changed(&self, name: &str) -> bool {
         self.get(name) != Self::default().get(name)
@@ -174,11 +179,7 @@ fn refuse_duplicate(words: &[String], variables: &BTreeMap<String, String>) -> R
 /// Go reads `1_000` and `0x10` as numbers, and schemes of URLs in any letter case.
 fn plain_spelling(flag: &Flag, mut value: String) -> String {
     if flag.kind == ValueKind::Number {
-        value.retain(|letter| letter != '_');
-        let hexadecimal = value
-            .strip_prefix("0x")
-            .and_then(|digits| u64::from_str_radix(digits, 16).ok());
-        return hexadecimal.map_or(value, |number| number.to_string());
+        return plain_number(value);
     }
     if flag.name.ends_with("-urls") || flag.name == "initial-cluster" {
         for (end, _) in value.clone().match_indices("://") {
@@ -187,6 +188,15 @@ fn plain_spelling(flag: &Flag, mut value: String) -> String {
         }
     }
     value
+}
+
+/// Converts Go's spellings of a number to decimal digits.
+pub fn plain_number(mut value: String) -> String {
+    value.retain(|letter| letter != '_');
+    let hexadecimal = value
+        .strip_prefix("0x")
+        .and_then(|digits| u64::from_str_radix(digits, 16).ok());
+    hexadecimal.map_or(value, |number| number.to_string())
 }
 
 fn is_off(value: &str) -> bool {

@@ -33,7 +33,12 @@ pub fn run(words: &[String]) -> ExitCode {
         Some("snapshot") => super::run(words),
         Some("hashkv") => super::run(&replace_command(&["snapshot", "hashkv"], words)),
         Some("defrag") => super::run(&replace_command(&["defragment"], words)),
-        Some("version" | "--version") => version::print(),
+        Some("version") => version::print_as_etcdutl(),
+        Some("--version") => version::print(),
+        Some("help" | "--help" | "-h") => {
+            println!("{KNOWN}");
+            ExitCode::SUCCESS
+        }
         _ => {
             eprintln!("{KNOWN}");
             ExitCode::FAILURE
@@ -41,11 +46,18 @@ pub fn run(words: &[String]) -> ExitCode {
     }
 }
 
-/// etcd also accepts flags such as `--write-out json` before the command.
+/// etcd also accepts flags such as `--write-out json` before the command. There, a flag without `=` takes the next word.
 fn command_first(words: &[String]) -> Vec<String> {
-    let is_command = |word: &String| matches!(word.as_str(), "snapshot" | "hashkv" | "defrag" | "version");
-    let flags = words.iter().position(is_command).unwrap_or_default();
-    [&words[flags..], &words[..flags]].concat()
+    let mut words = words.to_vec();
+    let mut command = 0;
+    while let Some(flag) = words.get(command).filter(|word| word.starts_with('-')) {
+        let has_value = flag.contains('=') || !flag.starts_with("--") && flag.len() > 2;
+        command += if has_value { 1 } else { 2 };
+    }
+    if let Some(up_to_command) = words.get_mut(..=command) {
+        up_to_command.rotate_right(1);
+    }
+    words
 }
 
 /// Replaces the first word by Taffrail's name for the command.
@@ -74,7 +86,7 @@ mod tests {
     #[test]
     fn flags_may_come_before_the_command() {
         let words = ["--write-out", "json", "snapshot", "status", "file"].map(String::from);
-        assert_eq!(command_first(&words).join(" "), "snapshot status file --write-out json");
+        assert_eq!(command_first(&words).join(" "), "snapshot --write-out json status file");
         assert_eq!(command_first(&["--version".to_owned()]), ["--version"]);
     }
 

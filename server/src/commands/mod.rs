@@ -3,6 +3,7 @@
 mod completion;
 mod etcd_style;
 pub(crate) mod etcdutl;
+mod go_flags;
 pub(crate) mod offline;
 pub(crate) mod snapshot;
 pub(crate) mod version;
@@ -11,7 +12,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::adopt::{self, AdoptArgs};
@@ -20,7 +21,8 @@ use crate::proxy::{self, ProxyCommand};
 use offline::OfflineCommand;
 
 #[derive(Parser)]
-#[command(name = "taffrail")]
+// The last occurrence of a flag counts, as in Go.
+#[command(name = "taffrail", args_override_self = true)]
 enum Command {
     #[command(flatten)]
     Offline(OfflineCommand),
@@ -48,6 +50,7 @@ pub fn exists(name: &str) -> bool {
 
 /// Runs the subcommand with which the words begin.
 pub fn run(words: &[String]) -> ExitCode {
+    let words = &go_flags::normalize(&Command::command(), words);
     let parsed = match words.first().is_some_and(|name| ProxyCommand::has_subcommand(name)) {
         true => etcd_style::parse(words),
         false => Ok(Command::parse_from(

@@ -11,9 +11,24 @@ pub fn print() -> ExitCode {
     ExitCode::SUCCESS
 }
 
+/// `etcdutl version`.
+pub fn print_as_etcdutl() -> ExitCode {
+    let version = compatibility_version();
+    let api = version.rsplit_once('.').map_or(version.as_str(), |(api, _)| api);
+    let own = env!("CARGO_PKG_VERSION");
+    let _ = writeln!(
+        std::io::stdout(),
+        "etcdutl version: {version}\nAPI version: {api}\nTaffrail Version: {own}"
+    );
+    ExitCode::SUCCESS
+}
+
+fn compatibility_version() -> String {
+    std::env::var("ETCD_COMPATIBILITY_VERSION").unwrap_or_else(|_| ETCD_VERSION.to_owned())
+}
+
 fn write(to: &mut impl Write) -> std::io::Result<()> {
-    let compatibility_version = std::env::var("ETCD_COMPATIBILITY_VERSION").unwrap_or_else(|_| ETCD_VERSION.to_owned());
-    writeln!(to, "etcd Version: {compatibility_version}")?;
+    writeln!(to, "etcd Version: {}", compatibility_version())?;
     writeln!(to, "Git SHA: {}", option_env!("TAFFRAIL_GIT_SHA").unwrap_or("unknown"))?;
     writeln!(to, "Go Version: none")?;
     writeln!(to, "Go OS/Arch: {}/{}", std::env::consts::OS, std::env::consts::ARCH)?;

@@ -3,13 +3,13 @@
 //! A member with data knows its identity and ignores these flags, as in etcd.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{SocketAddr, ToSocketAddrs};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use taffrail_consensus::Peer;
 use taffrail_member::{cluster_id, member_id};
 
+use super::addresses::find_same;
 use super::listen::advertised;
 use super::url::Url;
 use crate::args::Settings;
@@ -164,7 +164,11 @@ impl BootstrapConfig {
     }
 
     fn check_advertised(&self, named: &[String]) -> Result<()> {
-        if same_addresses(named, &self.peer_urls) {
+        let same = find_same(&self.peer_urls, &[named]);
+        if same
+            .context("cannot compare --initial-advertise-peer-urls with --initial-cluster")?
+            .is_some()
+        {
             return Ok(());
         }
         let missing = lacking(&self.peer_urls, named);
@@ -186,27 +190,6 @@ impl BootstrapConfig {
 /// Returns the URLs in `urls` that are missing in `known`.
 fn lacking(known: &[String], urls: &[String]) -> Vec<String> {
     urls.iter().filter(|url| !known.contains(url)).cloned().collect()
-}
-
-/// Returns whether both lists mean the same addresses, either by text or after resolving the hosts.
-pub(super) fn same_addresses(a: &[String], b: &[String]) -> bool {
-    let sorted = |urls: &[String]| -> BTreeSet<String> { urls.iter().cloned().collect() };
-    if a.len() != b.len() {
-        return false;
-    }
-    sorted(a) == sorted(b) || matches!((addresses(a), addresses(b)), (Some(a), Some(b)) if a == b)
-}
-
-fn addresses(urls: &[String]) -> Option<BTreeSet<(bool, SocketAddr)>> {
-    let mut all = BTreeSet::new();
-    for url in urls {
-        let Url::Tcp { secure, port, .. } = Url::parse(url).ok()? else {
-            return None;
-        };
-        let found = (Url::parse(url).ok()?.host()?, port).to_socket_addrs().ok()?;
-        all.extend(found.map(|address| (secure, address)));
-    }
-    Some(all)
 }
 
 #[cfg(test)]
@@ -280,18 +263,6 @@ mod tests {
             let refusal = refusal(words);
             assert!(refusal.contains(text), "{refusal}");
         }
-    }
-
-    #[test]
-    fn different_host_names_of_one_address_match() {
-        assert!(same_addresses(
-            &["http://[::1]:1".into()],
-            &["http://[0:0:0:0:0:0:0:1]:1".into()]
-        ));
-        assert!(!same_addresses(
-            &["http://127.0.0.1:1".into()],
-            &["http://127.0.0.1:2".into()]
-        ));
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use anyhow::{Context, Result, bail, ensure};
 use taffrail_consensus::ClusterDescription;
 
-use super::bootstrap::{BootstrapConfig, InitialMember, MemberAssignment, same_addresses};
+use super::addresses::find_same;
+use super::bootstrap::{BootstrapConfig, InitialMember, MemberAssignment};
 
 /// Returns the member's identity in a new or an existing cluster. `facts` is None if no member could be reached. Fails
 /// with etcd's error texts (bootstrap.go, api/membership/cluster.go) if flags and cluster do not match.
@@ -20,16 +21,23 @@ pub fn join(
     }
 }
 
-/// Other initial members may have started before this one. A member that was started before and has lost its data must
-/// not start again: it could vote differently from how it voted before.
+/// A member that has lost its data must not start under its old ID: it could vote twice in one term.
+fn refuse_emptied(facts: &ClusterDescription, id: u64) -> Result<()> {
+    ensure!(
+        !facts.members.iter().any(|member| member.id == id && member.started),
+        "member {id:x} has already been bootstrapped, but its data directory is empty. Check --data-dir. If the data is \
+         lost, run `etcdctl member remove {id:x}` and `etcdctl member add`, then start it with \
+         --initial-cluster-state=existing. If the cluster has no quorum, first restart the member with the newest data with \
+         --force-new-cluster"
+    );
+    Ok(())
+}
+
+/// Other initial members may have started before this one.
 fn join_new_cluster(facts: &ClusterDescription, bootstrap: &BootstrapConfig) -> Result<MemberAssignment> {
     let assignment = bootstrap.new_cluster_assignment()?;
     let known = facts.members.iter().find(|member| member.id == assignment.member_id);
-    ensure!(
-        !known.is_some_and(|member| member.started),
-        "member {:x} has already been bootstrapped",
-        assignment.member_id
-    );
+    refuse_emptied(facts, assignment.member_id)?;
     ensure!(
         known.is_some() && facts.cluster_id == assignment.cluster_id,
         "cluster ID mismatch: the members of --initial-cluster that answer belong to cluster {:x}, which does not have \
@@ -52,6 +60,7 @@ fn join_existing_cluster(
     bootstrap.check_duplicates(&named)?;
     let id =
         find_own_id(facts, &named, mine).with_context(|| format!("error validating peerURLs {}", describe(facts)))?;
+    refuse_emptied(facts, id)?;
     let learners = facts.members.iter().filter(|member| member.learner).count();
     ensure!(
         learners <= learners_max,
@@ -67,19 +76,17 @@ fn join_existing_cluster(
 /// Finds this member's id. The members named in the flags and those of the cluster must have the same URLs.
 fn find_own_id(facts: &ClusterDescription, named: &[InitialMember], mine: &InitialMember) -> Result<u64> {
     ensure!(facts.members.len() == named.len(), "member count is unequal");
+    let named_urls: Vec<&[String]> = named.iter().map(|member| member.peer_urls.as_slice()).collect();
     let mut own = None;
     for existing in &facts.members {
-        let found = named
-            .iter()
-            .find(|member| same_addresses(&existing.peer_urls, &member.peer_urls));
-        let Some(found) = found else {
+        let Some(found) = find_same(&existing.peer_urls, &named_urls)? else {
             bail!(
                 "PeerURLs: no match found for existing member ({:x}, {:?})",
                 existing.id,
                 existing.peer_urls
             );
         };
-        if found.name == mine.name {
+        if named[found].name == mine.name {
             own = Some(existing.id);
         }
     }
@@ -166,7 +173,7 @@ mod tests {
         assert_eq!(join(None, &flags("new"), 1).expect("the very first"), assignment);
         facts.members[0].started = true;
         let text = format!("member {:x} has already been bootstrapped", assignment.member_id);
-        assert_eq!(refusal(Some(&facts), "new"), text);
+        assert!(refusal(Some(&facts), "new").starts_with(&text));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Converts the settings to a validated `Config`. The code below does not parse texts and has no defaults of its own.
 
+mod addresses;
 mod auth;
 mod bootstrap;
 mod discovery;
@@ -19,7 +20,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use taffrail_api::{ApiConfig, OverloadConfig, TracingConfig};
-use taffrail_consensus::{LogSizes, NodeSettings, Peer};
+use taffrail_consensus::{ForceNewCluster, LogSizes, NodeSettings};
 use taffrail_member::{
     AutoCompaction, CorruptionChecks, LEASE_CHECKPOINT_INTERVAL, Limits, MemberConfig, MembershipRules,
     QUOTA_DEFAULT_BYTES,
@@ -92,9 +93,9 @@ impl Config {
         let is_on = |name: &str| features.iter().any(|feature| feature.name == name && feature.enabled);
         let bootstrap = BootstrapConfig::new(settings, &name)?;
         let node = NodeSettings {
-            force_new_cluster: bool_flag(settings, "force-new-cluster")?.then(|| Peer {
+            force_new_cluster: bool_flag(settings, "force-new-cluster")?.then(|| ForceNewCluster {
                 peer_urls: bootstrap.peer_urls.clone(),
-                learner: false,
+                peer_urls_are_explicit: settings.is_given("initial-advertise-peer-urls"),
             }),
             heartbeat_interval,
             election_timeout,
@@ -194,7 +195,7 @@ pub fn bool_flag(settings: &Settings, name: &str) -> Result<bool> {
     parse_bool(text).with_context(|| format!("--{name}={text}"))
 }
 
-fn parse_bool(text: &str) -> Result<bool> {
+pub fn parse_bool(text: &str) -> Result<bool> {
     match text.to_lowercase().as_str() {
         "1" | "t" | "true" | "y" | "yes" | "on" => Ok(true),
         "0" | "f" | "false" | "n" | "no" | "off" => Ok(false),

@@ -18,6 +18,7 @@ use anyhow::Result;
 use axum::Router;
 use taffrail_api::{Api, Grpc, Metrics};
 use taffrail_consensus::PeerService;
+use taffrail_member::Member;
 use taffrail_proto::codec::convert_large_messages_by;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -98,8 +99,14 @@ impl Listeners {
     }
 
     /// Serves peers as soon as the node runs, because electing a leader needs them.
-    pub fn serve_peers(&mut self, service: &PeerService, config: &Config) -> Peers {
-        Peers::serve(std::mem::take(&mut self.peer), service, config.node.election_timeout)
+    pub fn serve_peers(&mut self, service: &PeerService, member: &Member, config: &Config) -> Peers {
+        let pages = taffrail_api::peer_routes(member.clone(), config.api.storage_version.clone());
+        Peers::serve(
+            std::mem::take(&mut self.peer),
+            service,
+            &pages,
+            config.node.election_timeout,
+        )
     }
 
     /// Serves metrics and health at once. Clients wait in the kernel's queue until [`Serving::open`].

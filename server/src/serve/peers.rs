@@ -1,13 +1,19 @@
-//! Serves the other members on the peer port. Client requests are not served here.
+//! Serves the other members and a few HTTP pages on the peer port. Client requests are not served here.
 
 use std::time::Duration;
 
+use axum::Router;
+use http_body_util::Either;
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use hyper_util::service::TowerToHyperService;
 use taffrail_consensus::PeerService;
 use tokio::task::JoinSet;
+use tower::Service;
 
+use super::is_grpc;
 use super::listener::{AcceptedConnection, Listener, PendingConnection};
 
 /// HTTP/2 flow control window of a stream.
@@ -20,31 +26,42 @@ pub struct Peers {
 
 impl Peers {
     /// A connection whose other end does not answer for `dead_after` is closed.
-    pub fn serve(listeners: Vec<Listener>, service: &PeerService, dead_after: Duration) -> Self {
+    pub fn serve(listeners: Vec<Listener>, service: &PeerService, pages: &Router, dead_after: Duration) -> Self {
         let mut loops = JoinSet::new();
         for listener in listeners {
             tracing::info!(address = %listener.endpoint.address, "serving peer traffic");
-            loops.spawn(accept(listener, service.clone(), dead_after));
+            loops.spawn(accept(listener, service.clone(), pages.clone(), dead_after));
         }
         Peers { _loops: loops }
     }
 }
 
-async fn accept(listener: Listener, service: PeerService, dead_after: Duration) {
+async fn accept(listener: Listener, service: PeerService, pages: Router, dead_after: Duration) {
     let mut open = JoinSet::new();
     loop {
         tokio::select! {
-            pending = listener.accept() => drop(open.spawn(serve_connection(pending, service.clone(), dead_after))),
+            pending = listener.accept() => drop(open.spawn(serve_connection(pending, service.clone(), pages.clone(), dead_after))),
             Some(_) = open.join_next() => {}
         }
     }
 }
 
-async fn serve_connection(pending: PendingConnection, service: PeerService, dead_after: Duration) {
+async fn serve_connection(pending: PendingConnection, service: PeerService, pages: Router, dead_after: Duration) {
     let Some(AcceptedConnection { stream, permit, .. }) = pending.handshake().await else {
         return;
     };
-    let mut builder = Builder::new(TokioExecutor::new()).http2_only();
+    let route = service_fn(move |request: Request<Incoming>| {
+        let (mut service, mut pages) = (service.clone(), pages.clone());
+        async move {
+            if is_grpc(&request) {
+                service.call(request).await.map(|response| response.map(Either::Left))
+            } else {
+                pages.call(request).await.map(|response| response.map(Either::Right))
+            }
+        }
+    });
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder.http1().timer(TokioTimer::new());
     builder
         .http2()
         .timer(TokioTimer::new())
@@ -54,9 +71,7 @@ async fn serve_connection(pending: PendingConnection, service: PeerService, dead
         // frees the connection.
         .keep_alive_interval(dead_after)
         .keep_alive_timeout(dead_after);
-    let ended = builder
-        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service))
-        .await;
+    let ended = builder.serve_connection(TokioIo::new(stream), route).await;
     if let Err(error) = ended {
         tracing::debug!(error, "connection of a peer closed with an error");
     }

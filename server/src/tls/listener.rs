@@ -54,7 +54,7 @@ impl TlsListener {
             security.authorities = None;
             security.cert_auth = false;
         }
-        let listener = Self::new(&security, offer, "peer", &["h2"]);
+        let listener = Self::new(&security, offer, "peer", &["h2", "http/1.1"]);
         listener.context("cannot serve peers with TLS")
     }
 

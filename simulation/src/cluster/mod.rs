@@ -1,5 +1,6 @@
 //! A cluster of simulated members, and what can happen to it.
 
+mod forced_recovery;
 mod process;
 
 use std::collections::BTreeMap;
@@ -445,6 +446,11 @@ impl Cluster {
             Some(Exit::Removed) => {}
             exit => bail!("it did not end because it was removed, but: {exit:?}"),
         }
+        self.add_successor(host, learner, through).await
+    }
+
+    /// Adds an empty member on the host of a removed one.
+    async fn add_successor(&mut self, host: HostId, learner: bool, through: HostId) -> Result<()> {
         let member_id = retry(|| self.add(host, learner, through)).await;
         let identity = PeerIdentity {
             member_id: member_id.context("cannot add its successor")?,

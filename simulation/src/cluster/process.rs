@@ -17,9 +17,10 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use taffrail_api::{Allowlist, Api, ApiConfig, Grpc, HttpConfig, Metrics, OverloadConfig};
-use taffrail_consensus::{Node, NodeConfig, NodeSettings, Peer, PeerIdentity};
+use taffrail_consensus::{Node, NodeConfig, NodeSettings, Peer, PeerIdentity, StartError};
 use taffrail_member::{
-    AuthConfig, AutoCompaction, CorruptionChecks, Limits, Member, MemberConfig, MembershipRules, TokenConfig,
+    AuthConfig, AutoCompaction, CorruptionChecks, Limits, Member, MemberConfig, MembershipRules, OpenMemberError,
+    TokenConfig,
 };
 use taffrail_store::Options;
 use tokio::sync::{Notify, mpsc};
@@ -64,6 +65,8 @@ pub enum Exit {
     /// It was asked to.
     Stopped,
     Removed,
+    /// A peer reported its removal before it could vote or serve.
+    RemovedBeforeStart,
     Failed(String),
 }
 
@@ -89,7 +92,10 @@ async fn run_member(spec: &MemberSpec, environment: &Environment) -> Result<Exit
     } = environment;
     let process = *process;
     let peers = network.listen(&address(spec.host, PEER_PORT), spec.host, process);
-    let (node, member) = start(spec, process, network).await?;
+    let (node, member) = match start(spec, process, network).await {
+        Err(OpenMemberError::Log(StartError::RemovalReported(_))) => return Ok(Exit::RemovedBeforeStart),
+        started => started?,
+    };
     tokio::spawn(follow_leadership(
         member.clone(),
         environment.leading_term.clone(),
@@ -113,7 +119,7 @@ async fn run_member(spec: &MemberSpec, environment: &Environment) -> Result<Exit
     let exit = tokio::select! {
         () = serve => Exit::Stopped,
         cause = member.failed() => return Ok(Exit::Failed(cause)),
-        () = node.removed() => Exit::Removed,
+        _ = node.removed() => Exit::Removed,
         () = stop.notified() => Exit::Stopped,
     };
     node.yield_leadership().await;
@@ -138,7 +144,7 @@ async fn follow_leadership(member: Member, leading_term: Arc<AtomicU64>, leaders
     }
 }
 
-async fn start(spec: &MemberSpec, process: ProcessId, network: &Network) -> Result<(Node, Member)> {
+async fn start(spec: &MemberSpec, process: ProcessId, network: &Network) -> Result<(Node, Member), OpenMemberError> {
     let config = NodeConfig {
         identity: spec.identity,
         initial_members: spec.initial_members.clone(),
@@ -151,7 +157,7 @@ async fn start(spec: &MemberSpec, process: ProcessId, network: &Network) -> Resu
         process,
     };
     let (dir, options) = (spec.dir.join("store"), spec.store.clone());
-    Ok(Member::open(member_config(spec), dir, options, config, Arc::new(dialer)).await?)
+    Member::open(member_config(spec), dir, options, config, Arc::new(dialer)).await
 }
 
 /// Serves connections until the listener closes.

@@ -179,6 +179,7 @@ impl Driver {
             Fault::Restart(target) => self.restart(self.find(*target)).await?,
             Fault::Replace(target, replacement) => self.replace(self.find(*target), *replacement).await?,
             Fault::MoveLeader(target) => self.move_leader(self.find(*target)).await,
+            Fault::ForcedRecovery { survivor_loses_power } => self.recover_by_force(*survivor_loses_power).await,
             Fault::Compactions => self.compact_often().await,
             Fault::Defragment(target) => self.defragment(self.find(*target)).await,
             Fault::Backup(target) => self.back_up(self.find(*target)).await?,
@@ -303,6 +304,13 @@ impl Driver {
             self.is_hopeless = true;
         }
         Ok(())
+    }
+
+    async fn recover_by_force(&mut self, survivor_loses_power: bool) {
+        if let Err(error) = self.cluster.recover_by_force(survivor_loses_power).await {
+            self.violation(&format!("the forced recovery failed: {error:#}"));
+            self.is_hopeless = true;
+        }
     }
 
     /// A transfer may fail, for example if the target is too far behind.

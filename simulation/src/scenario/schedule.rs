@@ -42,6 +42,10 @@ pub enum Fault {
     FailedSync(Target),
     Restart(Target),
     Replace(Target, Replacement),
+    /// One member is forced into a new cluster, and then the others return.
+    ForcedRecovery {
+        survivor_loses_power: bool,
+    },
     MoveLeader(Target),
     Compactions,
     Defragment(Target),
@@ -77,7 +81,7 @@ pub struct Event {
 type ChooseFault = fn(&mut Schedule) -> Fault;
 
 /// With how often each is chosen on average.
-const FAULTS: [(u64, ChooseFault); 24] = [
+const FAULTS: [(u64, ChooseFault); 25] = [
     (30, |schedule| Fault::Kill(schedule.some())),
     (20, |schedule| Fault::PowerCut(schedule.some())),
     (30, |schedule| {
@@ -100,6 +104,9 @@ const FAULTS: [(u64, ChooseFault); 24] = [
     (10, |schedule| Fault::Restart(schedule.target())),
     (10, |schedule| Fault::Replace(schedule.target(), schedule.replacement())),
     (10, |schedule| Fault::MoveLeader(Target::Member(schedule.member()))),
+    (5, |schedule| Fault::ForcedRecovery {
+        survivor_loses_power: schedule.random.percent(50),
+    }),
     (10, |_| Fault::Compactions),
     (4, |schedule| Fault::Defragment(schedule.target())),
     (5, |schedule| Fault::Backup(schedule.target())),
@@ -227,6 +234,7 @@ impl Fault {
             Self::DeadDisk(_)
                 | Self::Restart(_)
                 | Self::Replace(..)
+                | Self::ForcedRecovery { .. }
                 | Self::Backup(_)
                 | Self::Users
                 | Self::Locks
@@ -284,6 +292,13 @@ impl Display for Fault {
                 write!(f, "replace {target}{while_away} by a {by}")
             }
             Self::MoveLeader(target) => write!(f, "transfer leadership to {target}"),
+            Self::ForcedRecovery { survivor_loses_power } => {
+                let power_cut = if *survivor_loses_power { ", cut its power," } else { "" };
+                write!(
+                    f,
+                    "force one member into a new cluster{power_cut} and let the others return"
+                )
+            }
             Self::Compactions => f.write_str("compact often"),
             Self::Defragment(target) => write!(f, "defragment {target}"),
             Self::Backup(target) => write!(f, "back up {target} and restore it"),

@@ -179,7 +179,7 @@ impl Members {
     fn report_exits(&mut self) {
         for (host, exit) in self.cluster.take_ended() {
             let mut state = self.world.state();
-            let is_removed = matches!(exit, Exit::Removed);
+            let is_removed = matches!(exit, Exit::Removed | Exit::RemovedBeforeStart);
             if !is_removed {
                 state.violated(format!("m{host} has ended: {exit:?}, {:?}", machine::take_panics()));
             }

@@ -18,6 +18,7 @@ pub fn start(
     version: &str,
     owner: &str,
     pod: &Key,
+    is_stock: bool,
 ) -> Result<(usize, u64), String> {
     let known = state.disks[disk].clone();
     if known.corrupt {
@@ -27,7 +28,13 @@ pub fn start(
         Some(data) if data.removed => return Err("the member has been permanently removed from the cluster".into()),
         Some(data) if flags.is("force-new-cluster") => (force(state, disk, &data, flags), data.member_id),
         Some(data) => (data.history, data.member_id),
-        None if flags.get("initial-cluster-state") == Some("existing") => join(state, flags)?,
+        None if flags.get("initial-cluster-state") == Some("existing") => {
+            let (history, id) = join(state, flags)?;
+            if !is_stock && state.histories[history].members[&id].incarnation.is_some() {
+                return Err(format!("member {id:x} has already been bootstrapped"));
+            }
+            (history, id)
+        }
         None => found(state, flags, owner, pod)?,
     };
     // A process that starts does not lead, even if it did a moment ago.

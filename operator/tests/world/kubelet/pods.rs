@@ -180,12 +180,14 @@ fn run(state: &mut State, key: &Key, pod: &Value, flags: Flags, ip: String) -> R
     let disk = text(&state.api.objects[&claim], "/metadata/uid").to_owned();
     let version = version_of(pod);
     let owner = etcd::owner(state, pod);
-    let (history, member_id) = etcd::start(state, &flags, &disk, &version, &owner, key).map_err(Failure::Exited)?;
+    let is_stock = !image.contains("taffrail");
+    let (history, member_id) =
+        etcd::start(state, &flags, &disk, &version, &owner, key, is_stock).map_err(Failure::Exited)?;
     crate::world::invariants::started(state, key, &disk);
     let client_authorities = flags.file(state, "trusted-ca-file");
     let peer_authorities = flags.file(state, "peer-trusted-ca-file");
     let process = Process {
-        is_stock: !image.contains("taffrail"),
+        is_stock,
         accepts_clients: state.ready_outside.is_some(),
         pod: key.clone(),
         flags,

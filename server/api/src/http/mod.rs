@@ -1,6 +1,8 @@
 //! HTTP endpoints besides gRPC: health, version, metrics, profiles, and the API in JSON.
 
 mod access;
+mod clean_path;
+mod peer;
 mod probes;
 
 use std::io::Read;
@@ -18,9 +20,12 @@ use taffrail_member::Member;
 
 use crate::gateway::{self, Gateway};
 use crate::metrics::Process;
+use crate::services::maintenance::storage_version;
 use crate::{Api, metrics, profile};
 
 pub use access::{Allowlist, HttpConfig};
+pub use clean_path::redirect_to_clean_path;
+pub use peer::peer_routes;
 
 /// An earlier root path of the gateway, which etcd still accepts.
 const EARLIER_ROOT: &str = "/v3beta/";
@@ -38,13 +43,17 @@ pub fn client_routes(api: Api) -> Router {
         .route("/version", any(version))
         .route("/debug/vars", any(vars))
         .fallback(move |request| gateway_or_not_found(gateway.clone(), request))
+        .layer(axum::middleware::from_fn(redirect_to_clean_path))
         .layer(axum::middleware::from_fn_with_state(api.clone(), access::control))
         .with_state(api)
 }
 
 /// Returns the routes of the metrics port, which has neither the version nor the API.
 pub fn metrics_routes(api: Api) -> Router {
-    shared_routes().fallback(not_found).with_state(api)
+    shared_routes()
+        .fallback(not_found)
+        .layer(axum::middleware::from_fn(redirect_to_clean_path))
+        .with_state(api)
 }
 
 fn shared_routes() -> Router<Api> {
@@ -85,11 +94,15 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 }
 
 async fn version(State(api): State<Api>) -> Response {
-    let cluster = api.member().view().cluster_version();
+    version_page(api.member(), &api.0.config.storage_version)
+}
+
+fn version_page(member: &Member, own_storage_version: &str) -> Response {
+    let cluster = member.view().cluster_version();
     let versions = serde_json::json!({
-        "etcdserver": api.member().config().version,
+        "etcdserver": member.config().version,
         "etcdcluster": cluster.clone().unwrap_or_else(|| "not_decided".to_owned()),
-        "storage": api.storage_version(cluster),
+        "storage": storage_version(cluster, own_storage_version),
     });
     ([(header::CONTENT_TYPE, "application/json")], versions.to_string()).into_response()
 }

@@ -145,8 +145,7 @@ impl Api {
 
     /// Returns the cluster version once it is decided, otherwise the configured storage version.
     pub(crate) fn storage_version(&self, cluster: Option<String>) -> String {
-        let decided = cluster.filter(|version| version != UNDECIDED);
-        decided.unwrap_or_else(|| self.0.config.storage_version.clone())
+        storage_version(cluster, &self.0.config.storage_version)
     }
 
     fn downgrade_response(&self, cluster: &str) -> GrpcResult<pb::DowngradeResponse> {
@@ -165,4 +164,10 @@ fn at_least_one(bytes: u64) -> i64 {
 
 fn alarm_text(alarm: &pb::AlarmMember) -> String {
     format!("memberID:{} alarm:{} ", alarm.member_id, alarm.alarm().as_str_name())
+}
+
+/// Returns the cluster's version once it is decided, and this member's until then.
+pub(crate) fn storage_version(cluster: Option<String>, own: &str) -> String {
+    let decided = cluster.filter(|version| version != UNDECIDED);
+    decided.unwrap_or_else(|| own.to_owned())
 }

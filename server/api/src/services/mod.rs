@@ -8,7 +8,7 @@ mod in_process_client;
 mod kv;
 mod lease;
 mod lock;
-mod maintenance;
+pub(crate) mod maintenance;
 mod range_stream;
 pub(crate) mod txn_changes;
 mod wait_queue;

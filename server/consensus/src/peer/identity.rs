@@ -10,6 +10,9 @@ const CALLER: &str = "taffrail-caller";
 const ANSWERER: &str = "taffrail-answerer";
 const REFUSAL: &str = "taffrail-refusal";
 
+/// The target of a call that only asks whether the caller was removed. Such a call is always refused.
+pub const ANY_MEMBER: u64 = 0;
+
 /// The identity of this member towards the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerIdentity {

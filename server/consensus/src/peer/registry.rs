@@ -1,7 +1,7 @@
 //! The other members: their addresses, the connections to them, and which of them are active.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -14,10 +14,11 @@ use super::Peer;
 use super::append_stream::SILENT_ELECTIONS_MAX;
 use super::channel::{ChannelKind, PeerChannel, Timing, open};
 use super::dial::{ByteStream, Dialer, dial_any};
-use super::identity::{PeerCaller, PeerIdentity, Refusal};
+use super::identity::{ANY_MEMBER, PeerCaller, PeerIdentity, Refusal};
 use super::quorum::Quorum;
 use super::reverse::ReverseConnection;
 use crate::metrics::NodeMetrics;
+use crate::removal::Removal;
 use crate::shared::FatalCause;
 use crate::state::StateReader;
 
@@ -42,6 +43,10 @@ struct PeerEntry {
     urls: Vec<String>,
     /// Whether it has accepted a connection at one of these URLs.
     accepts_connections: bool,
+    /// Its URLs before `member update`. It listens there until it restarts, so they are used until it misses a ping.
+    former_urls: Vec<String>,
+    /// Whether new connections fail although pings succeed on an established one.
+    new_connections_fail: bool,
     clients: BTreeMap<ChannelKind, PeerChannel>,
     active_since: Option<Instant>,
     /// When the first ping after the last answer was missed.
@@ -58,6 +63,8 @@ struct PeerEntry {
 struct PeerTable {
     peers: BTreeMap<u64, PeerEntry>,
     removed: BTreeSet<u64>,
+    /// A member that has reported this member's removal since that was last checked.
+    removal_reporter: Option<u64>,
     /// Incarnations that are known to be in the replicated state.
     incarnations: BTreeMap<u64, u64>,
     /// Refusals that were already logged.
@@ -95,9 +102,7 @@ pub struct PeerRegistry {
     failure: FatalCause,
     pub quorum: Quorum,
     /// Whether this member has learned that it was removed.
-    pub removed: watch::Sender<bool>,
-    /// Another member has reported the removal since this was last checked.
-    pub reported_removed: AtomicBool,
+    pub removed: watch::Sender<Option<Removal>>,
     table: Mutex<PeerTable>,
 }
 
@@ -119,8 +124,7 @@ impl PeerRegistry {
             failure,
             runtime: Handle::current(),
             quorum: Quorum::default(),
-            removed: watch::Sender::new(false),
-            reported_removed: AtomicBool::new(false),
+            removed: watch::Sender::new(None),
             table: Mutex::default(),
         })
     }
@@ -136,14 +140,21 @@ impl PeerRegistry {
         for (id, peer) in members.iter().filter(|(id, _)| **id != self.identity.member_id) {
             let known = table.peers.entry(*id).or_default();
             if known.urls != peer.peer_urls {
+                if known.accepts_connections {
+                    known.former_urls.clone_from(&known.urls);
+                }
                 known.urls.clone_from(&peer.peer_urls);
                 known.accepts_connections = false;
             }
         }
     }
 
-    pub fn set_removed(&self, removed: BTreeSet<u64>) {
-        self.table().removed = removed;
+    pub fn add_removed(&self, removed: BTreeSet<u64>) {
+        self.table().removed.extend(removed);
+    }
+
+    pub fn take_removal_reporter(&self) -> Option<u64> {
+        self.table().removal_reporter.take()
     }
 
     pub fn was_removed(&self, id: u64) -> bool {
@@ -164,6 +175,9 @@ impl PeerRegistry {
     /// Opens a connection to a member. If the member cannot be reached, it may have opened one itself, which is used
     /// instead.
     pub async fn dial(&self, id: u64) -> std::io::Result<Box<dyn ByteStream>> {
+        if let Some(stream) = self.dial_former_urls(id).await {
+            return Ok(stream);
+        }
         let reverse_connection = self.reverse_connection(id);
         let offered = async {
             tokio::time::sleep(self.timing.heartbeat).await;
@@ -176,6 +190,7 @@ impl PeerRegistry {
                     Ok(stream)
                 }
                 Err(error) => reverse_connection.take().ok_or_else(|| {
+                    self.record_failed_dial(id);
                     if error.kind() != std::io::ErrorKind::TimedOut && self.is_silent(id) {
                         // No process is running there, which is more than a delay.
                         self.mark_inactive(id);
@@ -187,9 +202,25 @@ impl PeerRegistry {
         }
     }
 
+    async fn dial_former_urls(&self, id: u64) -> Option<Box<dyn ByteStream>> {
+        let urls = self.table().peers.get(&id)?.former_urls.clone();
+        let dialled = dial_any(self.dialer.clone(), urls, self.timing.election / 2).await;
+        if dialled.is_err() {
+            self.table().peers.get_mut(&id)?.former_urls.clear();
+        }
+        dialled.ok()
+    }
+
+    fn record_failed_dial(&self, id: u64) {
+        if let Some(peer) = self.table().peers.get_mut(&id) {
+            peer.new_connections_fail = peer.active_since.is_some() && peer.silent_since.is_none();
+        }
+    }
+
     fn record_accepted(&self, id: u64) {
         if let Some(peer) = self.table().peers.get_mut(&id) {
             peer.accepts_connections = true;
+            peer.new_connections_fail = false;
         }
     }
 
@@ -295,6 +326,9 @@ impl PeerRegistry {
         match self.refusal_for(caller, only_members) {
             None => Ok(caller.who.member_id),
             Some(refusal) => {
+                if refusal == Refusal::Removed {
+                    self.metrics.removed_peer_requests.inc();
+                }
                 self.report(caller.who.member_id, refusal, "refused a peer");
                 Err(refusal.status())
             }
@@ -306,7 +340,7 @@ impl PeerRegistry {
         if who.cluster_id != self.identity.cluster_id {
             return Some(Refusal::Cluster);
         }
-        if to != self.identity.member_id {
+        if to != self.identity.member_id && !(to == ANY_MEMBER && self.was_removed(who.member_id)) {
             return Some(Refusal::Target);
         }
         if self.was_removed(who.member_id) {
@@ -388,7 +422,7 @@ impl PeerRegistry {
     /// Handles a refusal of this member by another one.
     fn refused(&self, by: u64, status: &Status) {
         match Refusal::read(status) {
-            Some(Refusal::Removed) => self.reported_removed.store(true, Ordering::Release),
+            Some(Refusal::Removed) => self.table().removal_reporter = Some(by),
             Some(Refusal::Incarnation) => self.failure.set(format!(
                 "member {by:016x} knows this member with other data: the data directory was lost, replaced or put \
                  back to an older copy. Remove this member from the cluster and add it again empty"
@@ -415,6 +449,11 @@ impl PeerRegistry {
         if peer.active_since.is_none() {
             peer.active_since = Some(Instant::now());
             tracing::info!(peer_id = format!("{id:016x}"), "peer became active");
+            // Bitnami's start script waits for this message of etcd.
+            tracing::info!(
+                remote_peer_id = format!("{id:016x}"),
+                "established TCP streaming connection with remote peer"
+            );
         }
     }
 
@@ -423,6 +462,8 @@ impl PeerRegistry {
     pub fn ping_missed(&self, id: u64) {
         let mut table = self.table();
         let Some(peer) = table.peers.get_mut(&id) else { return };
+        peer.former_urls.clear();
+        peer.new_connections_fail = false;
         let since = *peer.silent_since.get_or_insert_with(Instant::now);
         drop(table);
         if since.elapsed() >= STALLED_AFTER {
@@ -436,10 +477,12 @@ impl PeerRegistry {
         table.peers.get(&id).is_some_and(|peer| peer.silent_since.is_some())
     }
 
-    /// Returns whether a member has not answered for two election timeouts, which is more than a delay.
+    /// Returns whether a member accepts no new connections, or has not answered for two election timeouts, which is more
+    /// than a delay.
     pub fn cannot_reach(&self, id: u64) -> bool {
-        let silent_since = self.table().peers.get(&id).and_then(|peer| peer.silent_since);
-        silent_since.is_some_and(|since| since.elapsed() >= 2 * self.timing.election)
+        let is_long_ago = |since: Instant| since.elapsed() >= 2 * self.timing.election;
+        let is_unreachable = |peer: &PeerEntry| peer.new_connections_fail || peer.silent_since.is_some_and(is_long_ago);
+        self.table().peers.get(&id).is_some_and(is_unreachable)
     }
 
     fn mark_inactive(&self, id: u64) {
@@ -492,6 +535,8 @@ impl CommitUrgency {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
     use futures::future::BoxFuture;
 
     use super::*;
@@ -597,6 +642,17 @@ mod tests {
             !registry.refuses_connections(2).await,
             "nothing is known about its new address"
         );
+    }
+
+    #[tokio::test]
+    async fn a_failed_dial_asks_for_a_reverse_connection_although_pings_succeed() {
+        let registry = registry();
+        registry.mark_active(2);
+        assert!(registry.dial(2).await.is_err());
+        registry.mark_active(2);
+        assert!(registry.cannot_reach(2));
+        registry.ping_missed(2);
+        assert!(!registry.cannot_reach(2), "it is restarting");
     }
 
     #[tokio::test]

@@ -357,9 +357,18 @@ async fn a_removed_member_that_was_away_learns_of_its_removal() {
     let away = nodes.remove((lead + 1) % 3).kill().await;
     let lead = leader(&nodes).await;
     nodes[lead].change(MemberChange::Remove { id: away.id }).await;
-    let back = away.restart().await;
-    in_time("the removal", back.node.removed()).await;
-    back.kill().await;
+    let started = start(away.config.clone(), parts(Arc::new(away.disk.clone()), &away.state)).await;
+    match started {
+        Err(error) => assert!(matches!(error, crate::StartError::RemovalReported(_)), "{error}"),
+        // It was killed before its first vote, so it counts as new and learns of its removal while it runs.
+        Ok(node) => {
+            assert!(matches!(
+                in_time("the removal", node.removed()).await,
+                crate::Removal::ReportedBy(_)
+            ));
+            node.shutdown().await;
+        }
+    }
     close(nodes).await;
 }
 
@@ -520,7 +529,10 @@ async fn a_survivor_starts_a_cluster_of_its_own() {
     nodes[1].node.read_barrier().await.unwrap();
     let mut survivor = nodes.remove(1).kill().await;
     close(nodes).await;
-    survivor.config.settings.force_new_cluster = Some(survivor.peer(false));
+    survivor.config.settings.force_new_cluster = Some(crate::ForceNewCluster {
+        peer_urls: survivor.peer(false).peer_urls,
+        peer_urls_are_explicit: true,
+    });
     let alone = survivor.restart().await;
     alone.node.propose(1, request(1)).await.unwrap().unwrap();
     assert_eq!(alone.home.state.requests(), [request(0), request(1)]);
@@ -829,14 +841,21 @@ async fn a_member_forced_into_its_own_cluster_stops_no_other_member() {
     .await;
     leader(&nodes).await;
     let mut mistaken = nodes.remove(0).kill().await;
-    mistaken.config.settings.force_new_cluster = Some(mistaken.peer(false));
+    mistaken.config.settings.force_new_cluster = Some(crate::ForceNewCluster {
+        peer_urls: mistaken.peer(false).peer_urls,
+        peer_urls_are_explicit: true,
+    });
     let mistaken = mistaken.restart().await;
     // A member without a leader believes a reported removal only after three election timeouts.
     for number in 0..60 {
         nodes[0].node.propose(number, request(number)).await.unwrap().unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    assert!(nodes.iter().all(|living| !*living.node.inner.registry.removed.borrow()));
+    assert!(
+        nodes
+            .iter()
+            .all(|living| living.node.inner.registry.removed.borrow().is_none())
+    );
     mistaken.kill().await;
     close(nodes).await;
 }

@@ -56,6 +56,7 @@ pub fn routes(pages: HttpState) -> Router {
         .route("/health", get(health))
         .route("/proxy/metrics", get(proxy_metrics))
         .route("/proxy/health", get(health))
+        .layer(axum::middleware::from_fn(taffrail_api::redirect_to_clean_path))
         .with_state(Arc::new(pages))
 }
 
