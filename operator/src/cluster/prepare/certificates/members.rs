@@ -91,7 +91,8 @@ pub(super) async fn would_lose_quorum(manager: &mut CertificateManager<'_>, repl
     let pods: Vec<&str> = observed
         .members
         .iter()
-        .filter(|member| member.pod.is_some())
+        // Deleting the pod would complete the deletion of its volume.
+        .filter(|member| member.pod.is_some() && !member.is_losing_its_volume())
         .map(ObservedMember::name)
         .collect();
     let message = format!(
