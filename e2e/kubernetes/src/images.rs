@@ -34,3 +34,8 @@ pub fn client() -> String {
 pub fn stock_etcd() -> String {
     format!("{}/etcd:{ETCD_VERSION}", registry())
 }
+
+/// Returns the tag of the image `etcd` that runs Taffrail in kubeadm's static pod.
+pub fn kubeadm_tag() -> String {
+    format!("{ETCD_VERSION}-taffrail.{VERSION}")
+}

@@ -87,6 +87,7 @@ pub(super) fn kubelet(node: &Node<'_>, pki: &str) -> serde_json::Value {
         "evictionHard": {"memory.available": "50Mi", "nodefs.available": "1%", "imagefs.available": "1%", "nodefs.inodesFree": "1%"},
         "syncFrequency": "10s", "featureGates": {"KubeletCrashLoopBackOffMax": true},
         "crashLoopBackOff": {"maxContainerRestartPeriod": "8s"},
+        "staticPodPath": format!("{}/manifests", node.dir()),
         "maxPods": 110, "maxOpenFiles": 20000, "volumePluginDir": node.state.text("plugins"),
         "registryPullQPS": 0, "eventRecordQPS": 0, "kubeAPIQPS": 200, "kubeAPIBurst": 400, "serializeImagePulls": false,
     })

@@ -48,7 +48,7 @@ impl<'a> Node<'a> {
     /// Leaves the node like a machine that was just switched on: nothing is mounted, /run is empty, and disks are
     /// unchanged.
     pub fn create(&self, nodes: u8) -> Result<()> {
-        for folder in ["kubelet", "containerd", "log", "cni", "opt"] {
+        for folder in ["kubelet", "containerd", "log", "cni", "opt", "manifests"] {
             self.state.folder(&self.path(folder))?;
         }
         let dir = self.dir();
