@@ -263,14 +263,13 @@ fn parse_identity(text: &str) -> Result<Identity> {
     struct Format {
         format: u64,
     }
-    let damaged = "the file is damaged: restore the member from a snapshot, or remove it from its cluster and add it \
-        again without data";
-    let Format { format } = serde_json::from_str(text).context(damaged)?;
+    let damaged = || format!("the file is damaged: {}", taffrail_store::DAMAGE_ADVICE);
+    let Format { format } = serde_json::from_str(text).with_context(damaged)?;
     ensure!(
         format <= FORMAT,
         "format {format} is newer than this version supports ({FORMAT}): use a newer version"
     );
-    serde_json::from_str(text).context(damaged)
+    serde_json::from_str(text).with_context(damaged)
 }
 
 fn refuse_unidentified_data(root: &Path, wal: &Path) -> Result<()> {
@@ -280,7 +279,8 @@ fn refuse_unidentified_data(root: &Path, wal: &Path) -> Result<()> {
     if let Some(dir) = orphaned {
         bail!(
             "{} contains data, but identity.json is missing, so it is unknown which member the data belongs to. \
-            Restore that file, or restore a snapshot into an empty directory",
+            Restore that file, or restore a snapshot into an empty directory. `taffrail snapshot save FILE --data-dir \
+            DIR --salvage` creates one from this data",
             dir.display()
         );
     }

@@ -109,6 +109,15 @@ async fn a_member_has_everything_that_an_earlier_version_stored() {
             &["check", "--data-dir", data_dir.to_str().unwrap()],
         )
         .success();
+        let salvaged = folder.path().join("salvaged.db");
+        let (file, dir) = (salvaged.to_str().unwrap(), data_dir.to_str().unwrap());
+        let log = run(
+            program::taffrail(),
+            &["snapshot", "save", file, "--data-dir", dir, "--salvage"],
+        )
+        .success();
+        assert!(!log.contains("note:"), "{log}");
+        assert_eq!(hash_of(&salvaged), (one.hash, one.revision));
         let member = Member::builder().data_dir(&data_dir).start().await;
         for (name, password) in &one.users {
             member.authenticate(name, password).await.unwrap();

@@ -217,8 +217,6 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
     Ok(node)
 }
 
-const WAY_OUT: &str = "restore this member from a snapshot, or remove it from the cluster and add it again empty";
-
 pub async fn open_log(
     disk: Arc<dyn LogDisk>,
     options: LogOptions,
@@ -245,7 +243,7 @@ pub fn check(log: &Log, applied: Position) -> Result<(), StartError> {
 
 /// `logged` is the position of the log's entry at the applied index, if the log still has that entry.
 pub fn fits(first_index: u64, last: Position, applied: Position, logged: Option<Position>) -> Result<(), String> {
-    let refuse = |why: String| Err(format!("{why}: {WAY_OUT}"));
+    let refuse = |why: String| Err(format!("{why}: {}", taffrail_store::DAMAGE_ADVICE));
     if applied.index + 1 < first_index {
         return refuse(format!(
             "the state has applied entry {}, but the log begins after entry {}",

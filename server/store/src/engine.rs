@@ -267,7 +267,7 @@ fn open_error(dir: &Path, why: fjall::Error) -> OpenError {
     let dir = dir.to_path_buf();
     match why {
         fjall::Error::Locked => OpenError::InUse { dir },
-        fjall::Error::Io(why) => OpenError::Failure(why.into()),
+        fjall::Error::Io(why) if why.kind() != std::io::ErrorKind::NotFound => OpenError::Failure(why.into()),
         why => OpenError::Damaged {
             dir,
             why: why.to_string(),

@@ -117,15 +117,23 @@ impl From<fjall::Error> for StoreFailure {
 impl StoreFailure {
     /// Returns whether the disk was full. Data that could not be written is still in memory or in the log.
     pub fn is_no_space(&self) -> bool {
-        let why = match self {
+        matches!(self.io_kind(), Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
+    }
+
+    pub(crate) fn io_kind(&self) -> Option<ErrorKind> {
+        match self {
             Self::Io(why) | Self::Engine(fjall::Error::Io(why) | fjall::Error::Storage(fjall::LsmError::Io(why))) => {
-                why
+                Some(why.kind())
             }
-            _ => return false,
-        };
-        matches!(why.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+            Self::Stopped | Self::Stalled => Some(ErrorKind::Other),
+            Self::Engine(_) | Self::Damaged(_) => None,
+        }
     }
 }
+
+/// Ends each error that refuses a damaged data directory.
+pub const DAMAGE_ADVICE: &str = "if the cluster still has a quorum, remove this member and add it again empty; otherwise \
+    restore a snapshot, which `taffrail snapshot save FILE --data-dir DIR --salvage` can create from the remaining data";
 
 /// Why a store could not be opened. Each text says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -134,7 +142,7 @@ pub enum OpenError {
     Newer { dir: PathBuf, found: u64, known: u64 },
     #[error("{dir} is in use by another process: stop that one first", dir = .dir.display())]
     InUse { dir: PathBuf },
-    #[error("{dir} is damaged ({why}): restore it from a snapshot, or remove the member and add it again empty", dir = .dir.display())]
+    #[error("{dir} is damaged ({why}): {DAMAGE_ADVICE}", dir = .dir.display())]
     Damaged { dir: PathBuf, why: String },
     #[error(transparent)]
     Failure(#[from] StoreFailure),

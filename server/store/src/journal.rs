@@ -64,48 +64,76 @@ pub(crate) fn is_journal(path: &Path) -> bool {
 }
 
 /// Returns the length without trailing zeros, because the engine fills a journal with zeros in advance.
-pub(crate) fn written_bytes(journal: &[u8]) -> usize {
+pub(crate) fn written_bytes(mut journal: &[u8]) -> usize {
+    const ZEROS: [u8; 4096] = [0; 4096];
+    while let Some(rest) = journal.strip_suffix(&ZEROS) {
+        journal = rest;
+    }
     journal.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
 /// Returns where the last complete batch ends.
 fn whole_bytes(journal: &[u8]) -> usize {
     let mut rest = journal;
-    while let Some(behind) = behind_batch(rest) {
+    while let Some((_, behind)) = split_batch(rest) {
         rest = behind;
     }
     journal.len() - rest.len()
 }
 
-/// Returns what follows the first batch, or None if that batch is not complete.
-fn behind_batch(journal: &[u8]) -> Option<&[u8]> {
+/// A complete batch.
+pub(crate) struct JournalBatch<'a> {
+    pub seqno: u64,
+    items: &'a [u8],
+}
+
+#[derive(Default)]
+pub(crate) struct JournalItem<'a> {
+    pub keyspace: u64,
+    pub key: &'a [u8],
+    /// As stored: earlier versions compressed large values.
+    pub value: &'a [u8],
+}
+
+impl<'a> JournalBatch<'a> {
+    pub fn items(&self) -> impl Iterator<Item = JournalItem<'a>> {
+        std::iter::successors(split_item(self.items), |(_, rest)| split_item(rest)).map(|(item, _)| item)
+    }
+}
+
+/// Returns the first batch and what follows it, or None if that batch is not complete.
+pub(crate) fn split_batch(journal: &[u8]) -> Option<(JournalBatch<'_>, &[u8])> {
     let rest = journal.strip_prefix(&[START])?;
     let (count, rest) = rest.split_first_chunk()?;
-    let (_number, items) = rest.split_at_checked(8)?;
+    let (seqno, items) = rest.split_first_chunk()?;
+    let seqno = u64::from_le_bytes(*seqno);
     let mut rest = items;
     for _ in 0..u32::from_le_bytes(*count) {
-        rest = behind_item(rest)?;
+        rest = split_item(rest)?.1;
     }
     let items = &items[..items.len() - rest.len()];
     let (checksum, rest) = rest.strip_prefix(&[END])?.split_first_chunk()?;
     let rest = rest.strip_prefix(&TRAILER)?;
-    (xxh3_64(items) == u64::from_le_bytes(*checksum)).then_some(rest)
+    (xxh3_64(items) == u64::from_le_bytes(*checksum)).then_some((JournalBatch { seqno, items }, rest))
 }
 
-/// Returns what follows an item. An item consists of kind, compression and keyspace, the lengths of the key, the value
+/// Splits off the first item. An item consists of kind, compression and keyspace, the lengths of the key, the value
 /// and the value as stored, and the bytes of the key and the stored value.
-fn behind_item(rest: &[u8]) -> Option<&[u8]> {
+fn split_item(rest: &[u8]) -> Option<(JournalItem<'_>, &[u8])> {
     let (&tag, rest) = rest.split_first()?;
     match tag {
         ITEM => {
-            let (_kind_compression_keyspace, rest) = rest.split_at_checked(1 + 1 + 8)?;
+            let (_kind_compression, rest) = rest.split_at_checked(1 + 1)?;
+            let (keyspace, rest) = rest.split_first_chunk()?;
             let (key, rest) = rest.split_first_chunk()?;
             let (_value, rest) = rest.split_at_checked(4)?;
             let (stored, rest) = rest.split_first_chunk()?;
-            let bytes = usize::from(u16::from_le_bytes(*key)) + u32::from_le_bytes(*stored) as usize;
-            rest.get(bytes..)
+            let (key, rest) = rest.split_at_checked(u16::from_le_bytes(*key).into())?;
+            let (value, rest) = rest.split_at_checked(u32::from_le_bytes(*stored) as usize)?;
+            let keyspace = u64::from_le_bytes(*keyspace);
+            Some((JournalItem { keyspace, key, value }, rest))
         }
-        CLEAR => rest.get(8..),
+        CLEAR => Some((JournalItem::default(), rest.get(8..)?)),
         _ => None,
     }
 }

@@ -25,6 +25,7 @@ mod merger;
 mod mvcc;
 mod pinned;
 mod room;
+mod salvage;
 mod schema;
 mod snapshots;
 mod sort;
@@ -41,14 +42,15 @@ pub use auth::{Auth, AuthError, Caller, PermitError, ROOT};
 pub use check::{CheckReport, Finding};
 pub use describe::{Described, describe};
 pub use error::{
-    ApplyError, Compacted, Corrupt, EventsError, FutureRevision, KeyNotFound, LeaseExists, LeaseNotFound, NoSpace,
-    OpenError, RangeError, StoreFailure,
+    ApplyError, Compacted, Corrupt, DAMAGE_ADVICE, EventsError, FutureRevision, KeyNotFound, LeaseExists,
+    LeaseNotFound, NoSpace, OpenError, RangeError, StoreFailure,
 };
 pub use journal::CutJournal;
 pub use lease::Lease;
 pub use load::LoadMeta;
 pub use mvcc::{Extent, HashKv, IsWanted, Revision, StoredRevision};
 pub use room::{DiskCheck, DiskRoom};
+pub use salvage::SalvagedStore;
 pub use stopped::StoppedStore;
 pub use store::{Options, Sizes, Store, WeakStore};
 pub use transfer::{Export, Incoming, ReceiveError, Received};

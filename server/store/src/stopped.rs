@@ -3,9 +3,9 @@
 //! The engine repairs and cleans up every folder that it opens. So it gets a temporary one: tables, which never change,
 //! are linked, and everything else, which is small, is copied. Entries applied here are lost when the value is dropped.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 
 use tempfile::TempDir;
@@ -16,7 +16,7 @@ use crate::{Applied, Applier, CutJournal, Entry, OpenError, Options, Store, Stor
 
 /// The engine's folder of tables, inside the folder of each keyspace.
 const TABLES: &str = "tables";
-const ENGINE: &str = "engine";
+pub(crate) const ENGINE: &str = "engine";
 /// Small, because nothing is read twice.
 const CACHE_BYTES: u64 = 16 << 20;
 
@@ -31,19 +31,32 @@ pub struct StoppedStore {
 impl StoppedStore {
     /// Needs space for the engine's journals in the directory for temporary files.
     pub fn open(dir: &Path) -> Result<Self, OpenError> {
-        let copy = tempfile::Builder::new().prefix("taffrail-").tempdir();
-        let copy = copy.map_err(StoreFailure::from)?;
-        mirror(dir, copy.path()).map_err(StoreFailure::from)?;
+        let copy = temporary_dir()?;
+        let copied = copy.path().to_owned();
+        let unreadable = |why: io::Error| match why.kind() {
+            io::ErrorKind::NotFound => OpenError::Damaged {
+                dir: dir.to_owned(),
+                why: "files are missing".into(),
+            },
+            _ => StoreFailure::from(why).into(),
+        };
+        mirror(dir, &copied).map_err(unreadable)?;
+        let mut stopped = Self::open_copy(copy, dir)?;
+        stopped.cut = cut_journals(dir, &copied).map_err(unreadable)?;
+        Ok(stopped)
+    }
+
+    /// Errors name `dir`, of which `copy` is a copy.
+    pub(crate) fn open_copy(copy: TempDir, dir: &Path) -> Result<Self, OpenError> {
         let options = Options {
             cache_bytes: CACHE_BYTES,
             ..Options::default()
         };
         let (store, applier) = Store::open(copy.path(), &options).map_err(|why| of_origin(why, dir))?;
-        let cut = cut_journals(dir, copy.path()).map_err(StoreFailure::from)?;
         Ok(Self {
             store,
             applier,
-            cut,
+            cut: Vec::new(),
             _copy: copy,
         })
     }
@@ -62,6 +75,20 @@ impl StoppedStore {
     }
 }
 
+/// Only the owner may read it, because the data contains secrets.
+pub(crate) fn temporary_dir() -> Result<TempDir, StoreFailure> {
+    let private = fs::Permissions::from_mode(0o700);
+    Ok(tempfile::Builder::new()
+        .prefix("taffrail-")
+        .permissions(private)
+        .tempdir()?)
+}
+
+/// The copy is writable even if the original is not.
+fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
+    io::copy(&mut File::open(from)?, &mut File::create(to)?).map(drop)
+}
+
 /// Makes an error name the folder that the caller passed, instead of the copy.
 fn of_origin(why: OpenError, origin: &Path) -> OpenError {
     let dir = origin.to_path_buf();
@@ -74,7 +101,7 @@ fn of_origin(why: OpenError, origin: &Path) -> OpenError {
 }
 
 /// Copies the files next to the states, and the newest state.
-fn mirror(dir: &Path, into: &Path) -> io::Result<()> {
+pub(crate) fn mirror(dir: &Path, into: &Path) -> io::Result<()> {
     copy_files(dir, into)?;
     let state_dir = StateDir::newest(dir)?.path();
     let copied = state_dir
@@ -95,13 +122,13 @@ fn copy_files(from: &Path, into: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         if entry.file_type()?.is_file() {
-            fs::copy(entry.path(), into.join(entry.file_name()))?;
+            copy_file(&entry.path(), &into.join(entry.file_name()))?;
         }
     }
     Ok(())
 }
 
-fn mirror_engine(from: &Path, into: &Path) -> io::Result<()> {
+pub(crate) fn mirror_engine(from: &Path, into: &Path) -> io::Result<()> {
     fs::create_dir_all(into)?;
     let are_tables = from.file_name().is_some_and(|name| name == TABLES);
     for entry in fs::read_dir(from)? {
@@ -110,7 +137,7 @@ fn mirror_engine(from: &Path, into: &Path) -> io::Result<()> {
         match entry.file_type()?.is_dir() {
             true => mirror_engine(&path, &copied)?,
             false if are_tables => symlink(fs::canonicalize(path)?, copied)?,
-            false => drop(fs::copy(path, copied)?),
+            false => copy_file(&path, &copied)?,
         }
     }
     Ok(())

@@ -15,7 +15,9 @@ pub const SEGMENT_HEADER_BYTES: usize = 64;
 pub const RECORD_HEADER_BYTES: usize = 40;
 pub const FORMAT_VERSION: u32 = 1;
 const MAGIC: &[u8; 8] = b"TaffrLog";
-const ALIGN_BYTES: usize = 8;
+pub const ALIGN_BYTES: usize = 8;
+/// No log reaches a higher index or batch number. Refusing them keeps all arithmetic on them from overflowing.
+const COUNT_MAX: u64 = i64::MAX as u64;
 
 /// The position of a segment in the sequence of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,14 +58,16 @@ impl SegmentHeader {
         if bytes.len() < SEGMENT_HEADER_BYTES || &bytes[..8] != MAGIC || crc32c(&bytes[..60]) != u32_at(bytes, 60) {
             return Err(HeaderError::Damaged);
         }
+        let (batch, last_index) = (u64_at(bytes, 32), u64_at(bytes, 48));
         match u32_at(bytes, 8) {
+            FORMAT_VERSION if batch == 0 || batch.max(last_index) > COUNT_MAX => Err(HeaderError::Damaged),
             FORMAT_VERSION => Ok(Self {
                 chain: u32_at(bytes, 12),
                 sequence: u64_at(bytes, 16),
                 bytes: u64_at(bytes, 24),
-                batch: u64_at(bytes, 32),
+                batch,
                 last_term: u64_at(bytes, 40),
-                last_index: u64_at(bytes, 48),
+                last_index,
             }),
             newer => Err(HeaderError::Newer(newer)),
         }
@@ -149,7 +153,7 @@ impl LogRecord {
         if header.len() < RECORD_HEADER_BYTES || flags & !(FLAG_END | FLAG_COMMITTED) != 0 || header[6..8] != [0, 0] {
             return None;
         }
-        Some(LogRecord {
+        let record = LogRecord {
             kind: RecordKind::from_byte(header[4])?,
             end: flags & FLAG_END != 0,
             committed: flags & FLAG_COMMITTED != 0,
@@ -157,7 +161,8 @@ impl LogRecord {
             term: u64_at(header, 16),
             index: u64_at(header, 24),
             payload_bytes: u32_at(header, 0) as usize,
-        })
+        };
+        (record.kind == RecordKind::Vote || record.index <= COUNT_MAX).then_some(record)
     }
 }
 

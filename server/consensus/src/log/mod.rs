@@ -16,6 +16,7 @@ mod memory;
 pub mod memory_disk;
 mod read_only;
 mod recover;
+mod salvage;
 mod scan;
 mod segments;
 mod spare;
@@ -30,7 +31,7 @@ mod tests;
 use std::io;
 use std::sync::Arc;
 
-use taffrail_store::{Content, Entry};
+use taffrail_store::{Content, DAMAGE_ADVICE, Entry};
 
 use crate::config::LogSizes;
 use crate::metrics::NodeMetrics;
@@ -38,6 +39,7 @@ use crate::metrics::NodeMetrics;
 pub use disk::RealDisk;
 pub(crate) use durable::DurableIndex;
 pub(crate) use handle::Log;
+pub use salvage::{SalvagedEntry, SalvagedLog};
 pub use stopped::{LogSummary, LoggedRecord, StoppedLog};
 pub use taffrail_proto::taffrailpb::Vote as SavedVote;
 
@@ -90,18 +92,18 @@ fn payload(content: &Content) -> &[u8] {
     }
 }
 
-const WAY_OUT: &str = "restore this member from a snapshot, or remove it from the cluster and add it again empty";
-
 #[derive(Debug, thiserror::Error)]
 pub enum OpenLogError {
-    #[error("log file {file} cannot be used: {source}")]
+    #[error(
+        "log file {file} cannot be used: {source}. Check the disk and the permissions. Should the file be lost: {DAMAGE_ADVICE}"
+    )]
     Io { file: String, source: io::Error },
     #[error("log file {file} has format {found}, this version reads up to {known}: start a newer version on it")]
     Newer { file: String, found: u32, known: u32 },
-    #[error("log file {file} is damaged at byte {offset} ({why}): {WAY_OUT}")]
+    #[error("log file {file} is damaged at byte {offset} ({why}): {DAMAGE_ADVICE}")]
     Damaged { file: String, offset: u64, why: String },
-    #[error("log file {file} is missing although later ones exist: {WAY_OUT}")]
+    #[error("log file {file} is missing although later ones exist: {DAMAGE_ADVICE}")]
     Missing { file: String },
-    #[error("the log starts at entry {first} but only entries up to {purged} were purged: {WAY_OUT}")]
+    #[error("the log starts at entry {first} but only entries up to {purged} were purged: {DAMAGE_ADVICE}")]
     Gap { first: u64, purged: u64 },
 }

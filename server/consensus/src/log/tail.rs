@@ -6,10 +6,9 @@
 //! so a write that was cut short leaves at least one sector of zeros in the range it should have covered. If there is
 //! none, every sector was written and the bytes have changed since: this is damage, too.
 
-use super::format::{self, LogRecord, RECORD_HEADER_BYTES};
+use super::format::{self, ALIGN_BYTES, LogRecord, RECORD_HEADER_BYTES};
 
 const SECTOR_BYTES: usize = 512;
-const ALIGN_BYTES: usize = 8;
 
 /// An invalid record.
 pub struct InvalidRecord {
@@ -52,7 +51,7 @@ pub fn classify_tail(segment: &[u8], invalid_record: &InvalidRecord) -> TailStat
 }
 
 /// Returns the end of the last byte that is not zero.
-fn written_end(segment: &[u8], from: usize) -> usize {
+pub fn written_end(segment: &[u8], from: usize) -> usize {
     let mut end = segment.len();
     while end > from && end - from >= SECTOR_BYTES && segment[end - SECTOR_BYTES..end] == [0; SECTOR_BYTES] {
         end -= SECTOR_BYTES;

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use taffrail_store::{Content, Entry, Position};
+use taffrail_store::{Content, DAMAGE_ADVICE, Entry, Position};
 
 use super::disk::DiskFile;
 use super::format::{self, LogRecord, RECORD_HEADER_BYTES, RecordKind};
@@ -46,6 +46,15 @@ impl Window {
 
     fn fill(&mut self, file: &Arc<dyn DiskFile>, place: EntryLocation, bytes: u64) -> io::Result<()> {
         let left = file.bytes()?.saturating_sub(place.offset);
+        if bytes > left {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!(
+                    "a record is longer than log segment {:016x}: {DAMAGE_ADVICE}",
+                    place.segment
+                ),
+            ));
+        }
         let mut buffer = vec![0; bytes.max(READ_BYTES.min(left)) as usize];
         file.read_at(&mut buffer, place.offset)?;
         *self = Window {
@@ -75,6 +84,8 @@ fn damaged(place: EntryLocation, index: u64) -> io::Error {
     let EntryLocation { segment, offset } = place;
     io::Error::new(
         io::ErrorKind::InvalidData,
-        format!("log segment {segment:016x} is damaged at byte {offset}: entry {index} cannot be read back"),
+        format!(
+            "log segment {segment:016x} is damaged at byte {offset}: entry {index} cannot be read back: {DAMAGE_ADVICE}"
+        ),
     )
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use clap::Args;
 use taffrail_consensus::log::{LogSummary, StoppedLog};
-use taffrail_store::{CheckReport, Finding, StoppedStore, View};
+use taffrail_store::{CheckReport, DAMAGE_ADVICE, Finding, StoppedStore, View};
 
 use super::StoppedMember;
 use crate::hex::hex;
@@ -30,7 +30,8 @@ impl DamageReport {
     fn damage(&mut self, what: String) {
         println!("damage: {what}");
         self.damages += 1;
-        self.first.get_or_insert(what);
+        self.first
+            .get_or_insert_with(|| what.replace(&format!(": {DAMAGE_ADVICE}"), ""));
     }
 }
 
@@ -52,8 +53,7 @@ pub fn run(options: &CheckArgs) -> Result<()> {
     match report.first {
         None => println!("no damage found"),
         Some(first) => bail!(
-            "{} problems found, the first: {first}. Restore the member from a snapshot, or remove it from its cluster \
-            and add it again without data",
+            "{} problems found, the first: {first}. To recover: {DAMAGE_ADVICE}",
             report.damages
         ),
     }

@@ -20,17 +20,11 @@ impl StoppedMember {
     /// Takes the member's lock without writing anything. Each error says what to do: there is no member, it is running,
     /// or its identity is damaged.
     pub fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Self> {
-        let root = data_dir.join("member");
-        if crate::data_dir::has_etcd_database(&root) {
-            bail!(
-                "{} is the data directory of an etcd member: import it with `taffrail migrate --from-etcd-dir`",
-                data_dir.display()
-            );
-        }
-        let lock = lock(&root)?;
+        let (root, lock) = lock_member(data_dir)?;
         let Some(identity) = data_dir::read_identity(&root)? else {
             bail!(
-                "{} is not the data directory of a member: {} is missing",
+                "{} is not the data directory of a member: {} is missing. If only that file was lost, use `taffrail \
+                snapshot save FILE --data-dir DIR --salvage`",
                 data_dir.display(),
                 root.join("identity.json").display()
             );
@@ -46,6 +40,19 @@ impl StoppedMember {
     pub fn store(&self) -> PathBuf {
         data_dir::store_in(&self.root)
     }
+}
+
+/// Returns the folder `member` and its lock.
+pub(super) fn lock_member(data_dir: &Path) -> Result<(PathBuf, Option<File>)> {
+    let root = data_dir.join("member");
+    if crate::data_dir::has_etcd_database(&root) {
+        bail!(
+            "{} is the data directory of an etcd member: import it with `taffrail migrate --from-etcd-dir`",
+            data_dir.display()
+        );
+    }
+    let lock = lock(&root)?;
+    Ok((root, lock))
 }
 
 fn lock(root: &Path) -> Result<Option<File>> {

@@ -10,6 +10,7 @@ mod directory;
 mod log_dump;
 mod migrate;
 mod new_cluster;
+mod salvage;
 mod state;
 
 use anyhow::Result;
@@ -19,6 +20,7 @@ use super::snapshot::{self, SnapshotCommand};
 
 pub use directory::StoppedMember;
 pub use new_cluster::NewClusterArgs;
+pub use salvage::Salvage;
 pub use state::ReplayedState;
 
 #[derive(Subcommand)]

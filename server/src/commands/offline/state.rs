@@ -74,12 +74,15 @@ impl ReplayedState {
 /// counts.
 fn last_index(log: &StoppedLog, view: &View) -> Result<u64> {
     let summary = log.summary();
-    let is_alone = members(view)?.is_none_or(|members| members.peers.len() <= 1);
-    Ok(if is_alone {
+    Ok(if is_alone(view)? {
         summary.last.index
     } else {
         summary.committed.index
     })
+}
+
+pub(super) fn is_alone(view: &View) -> Result<bool> {
+    Ok(members(view)?.is_none_or(|members| members.peers.len() <= 1))
 }
 
 fn members(view: &View) -> Result<Option<StoredMembers>> {

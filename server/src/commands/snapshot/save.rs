@@ -9,7 +9,7 @@ use taffrail_changes::complete_file;
 use taffrail_store::View;
 use taffrail_store::backup::{BackupFacts, BackupStream};
 
-use crate::commands::offline::{ReplayedState, StoppedMember};
+use crate::commands::offline::{ReplayedState, Salvage, StoppedMember};
 use crate::config::{ETCD_VERSION, storage_version_of};
 
 #[derive(Args)]
@@ -21,10 +21,20 @@ pub struct Save {
     /// Directory of the raft log, if it is not in the data directory
     #[arg(long)]
     wal_dir: Option<PathBuf>,
+    /// Save the newest consistent state although the raft log is damaged, missing or behind, or the directory was copied
+    /// while the member was running. Prints what may be missing
+    #[arg(long)]
+    salvage: bool,
 }
 
 impl Save {
     pub fn run(&self) -> Result<()> {
+        if self.salvage {
+            let salvage = Salvage::open(&self.data_dir, self.wal_dir.as_deref())?;
+            save_to(&salvage.state, &self.file)?;
+            println!("warning: {}", salvage.warning);
+            return Ok(());
+        }
         let dir = StoppedMember::open(&self.data_dir, self.wal_dir.as_deref())?;
         save_to(&ReplayedState::open(&dir)?, &self.file)
     }

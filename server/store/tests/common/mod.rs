@@ -124,7 +124,7 @@ impl Fixture {
 }
 
 /// Copies the folder in its current state, while it is in use.
-fn copy_folder(from: &Path, to: &Path) {
+pub fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a folder");
     for entry in std::fs::read_dir(from).expect("the folder is readable") {
         let entry = entry.expect("the folder is readable");

@@ -81,7 +81,7 @@ async fn a_lost_sector_before_a_later_batch_is_refused() {
         match recovered_model(&disk) {
             // A lost end looks the same as one that was never written.
             Ok(found) => assert!(sector + 1 >= last_used && states.contains(&found), "sector {sector}"),
-            Err(error) => assert!(error.to_string().contains("restore this member"), "{error}"),
+            Err(error) => assert!(error.to_string().contains("--salvage"), "{error}"),
         }
     }
 }
