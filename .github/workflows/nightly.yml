@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [everything, simulation, explorer, readme, release, kubernetes_versions, stores, benchmark]
+        part: [everything, simulation, explorer, fuzz, readme, release, kubernetes_versions, stores, benchmark]
     name: ${{ matrix.part }}
     runs-on: ubuntu-24.04
     timeout-minutes: 350

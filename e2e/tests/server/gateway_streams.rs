@@ -20,7 +20,8 @@ async fn next(stream: &mut ChunkedPost) -> Value {
 async fn a_watch_continues_after_the_end_of_its_requests() {
     let member = Member::fresh().await;
     let mut watch = ChunkedPost::start(&member.address(), "/v3/watch").await;
-    watch.send(r#"{"create_request":{"key":"Zm9v"}}"#).await;
+    // A body from a file ends with a newline.
+    watch.send("{\"create_request\":{\"key\":\"Zm9v\"}}\n").await;
     watch.send("").await;
     assert_eq!(next(&mut watch).await["result"]["created"], true);
     assert!(watch.head().to_lowercase().contains("content-type: application/json"));

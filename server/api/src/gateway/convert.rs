@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tonic::{Code, Status};
 
-use super::{documents, json};
+use super::{documents, json, scan};
 use crate::overload::Sender;
 use crate::status::{TIMED_OUT, TOO_MANY_REQUESTS};
 use crate::{Api, frame};
@@ -24,8 +24,7 @@ pub(super) struct Converter {
 impl Converter {
     /// Parses a document and returns the message in a gRPC frame.
     pub async fn frame(&self, descriptor: &MessageDescriptor, document: Bytes) -> Result<Bytes, Status> {
-        let count =
-            |document: &Bytes| Ok([b'{', b','].map(|mark| document.iter().filter(|byte| **byte == mark).count()));
+        let count = |document: &Bytes| Ok(scan::objects_and_commas(document));
         let [objects, commas] = self.convert(document.clone(), count).await?;
         let slot = self.api.0.overload.decoding.json(&self.sender, objects, commas).await?;
         let descriptor = descriptor.clone();

@@ -11,6 +11,7 @@ mod json;
 mod metadata;
 mod responses;
 mod routes;
+mod scan;
 mod stream;
 
 use std::sync::Arc;

@@ -13,9 +13,10 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::convert::Converter;
-use super::documents::{DocumentEnd, Documents};
+use super::documents::Documents;
 use super::responses::ResponseMessages;
 use super::routes::Route;
+use super::scan::DocumentEnd;
 use super::{CallBody, Gateway, error, success};
 
 impl Gateway {

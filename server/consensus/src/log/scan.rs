@@ -70,6 +70,8 @@ impl Scan {
         let header = self.segment.get(at..at + RECORD_HEADER_BYTES)?;
         let record = LogRecord::peek(header).filter(|_| format::head_is_right(header, chain))?;
         self.claimed_end = at + RECORD_HEADER_BYTES + record.payload_bytes;
+        // The padding must be within the file too.
+        self.segment.get(..at + format::record_bytes(record.payload_bytes))?;
         let payload = at + RECORD_HEADER_BYTES..self.claimed_end;
         let right = format::body_is_right(header, self.segment.get(payload.clone())?, self.salt);
         let body = format::body_of(header);

@@ -33,6 +33,8 @@ const SRV: u16 = 33;
 const INTERNET: u16 = 1;
 const HEAD_BYTES: usize = 12;
 const LABEL_BYTES_MAX: usize = 63;
+/// With the length of each label, and the final zero.
+const NAME_BYTES_MAX: usize = 255;
 /// Compressed names point backwards. More jumps than a name can have labels mean a loop.
 const JUMPS_MAX: usize = 128;
 
@@ -110,7 +112,7 @@ fn number(message: &[u8], at: usize) -> Option<u16> {
 fn name(message: &[u8], mut at: usize) -> Option<(String, usize)> {
     let mut labels: Vec<String> = Vec::new();
     let mut after = None;
-    let mut jumps = 0;
+    let (mut jumps, mut bytes) = (0, 1);
     loop {
         let length = usize::from(*message.get(at)?);
         match length {
@@ -119,6 +121,7 @@ fn name(message: &[u8], mut at: usize) -> Option<(String, usize)> {
                 let label = message.get(at + 1..at + 1 + length)?;
                 labels.push(String::from_utf8_lossy(label).into_owned());
                 at += 1 + length;
+                bytes += 1 + length;
             }
             _ => {
                 after = after.or(Some(at + 2));
@@ -126,7 +129,7 @@ fn name(message: &[u8], mut at: usize) -> Option<(String, usize)> {
                 jumps += 1;
             }
         }
-        if jumps > JUMPS_MAX || labels.len() > JUMPS_MAX {
+        if jumps > JUMPS_MAX || bytes > NAME_BYTES_MAX {
             return None;
         }
     }

@@ -21,12 +21,18 @@ pub struct LeafEntry {
 }
 
 impl Page {
-    /// Returns None if `bytes` is neither a branch nor a leaf, or too short for its number of elements.
+    /// Returns None if `bytes` is neither a branch nor a leaf, or too short for its elements.
     pub fn parse(bytes: Bytes) -> Option<Self> {
         let header = PageHeader::decode(&bytes)?;
         let elements_end = PAGE_HEADER_BYTES + usize::from(header.count) * ELEMENT_BYTES;
         let known = header.flags == BRANCH || header.flags == LEAF;
-        (known && elements_end <= bytes.len()).then_some(Self { header, bytes })
+        // Entries that overlap could add up to thousands of times the size of the file.
+        let entries = (0..header.count).take_while(|_| header.flags == LEAF).map(element_at);
+        let lengths = entries
+            .flat_map(|at| [at + 8, at + 12])
+            .map_while(|at| u32_at(&bytes, at));
+        let end = elements_end as u64 + lengths.map(u64::from).sum::<u64>();
+        (known && end <= bytes.len() as u64).then_some(Self { header, bytes })
     }
     pub fn is_leaf(&self) -> bool {
         self.header.flags == LEAF
@@ -63,4 +69,28 @@ impl Page {
 
 fn element_at(index: u16) -> usize {
     PAGE_HEADER_BYTES + usize::from(index) * ELEMENT_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_cannot_add_up_to_more_than_their_page() {
+        let page = |value_bytes: u32| {
+            let mut bytes = Vec::new();
+            PageHeader {
+                id: 2,
+                flags: LEAF,
+                count: 2,
+                overflow: 0,
+            }
+            .encode(&mut bytes);
+            bytes.extend([0, 32, 1, value_bytes].repeat(2).into_iter().flat_map(u32::to_le_bytes));
+            bytes.resize(4096, 0);
+            Page::parse(bytes.into())
+        };
+        assert!(page(10).is_some());
+        assert!(page(3000).is_none());
+    }
 }

@@ -109,7 +109,7 @@ impl BoltReader {
             return Err(damaged("its header is wrong"));
         }
         let bytes = self.read(id * page_bytes..(id + pages) * page_bytes)?;
-        let page = Page::parse(bytes).ok_or_else(|| damaged("it is neither a branch nor a leaf"))?;
+        let page = Page::parse(bytes).ok_or_else(|| damaged("it is not a valid branch or leaf"))?;
         Ok((page, pages))
     }
 }

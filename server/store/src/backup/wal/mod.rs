@@ -117,7 +117,11 @@ impl EtcdLog {
     /// Remembers where an entry is. It replaces all earlier entries from its index on, which were never committed.
     fn add_location(&mut self, position: Position, location: (usize, u64)) -> Result<(), WalError> {
         self.last = position;
-        let Some(before) = position.index.checked_sub(self.applied + 1) else {
+        let Some(before) = self
+            .applied
+            .checked_add(1)
+            .and_then(|next| position.index.checked_sub(next))
+        else {
             return Ok(());
         };
         if before > self.locations.len() as u64 {
