@@ -11,6 +11,7 @@
 mod allocations;
 pub mod authority;
 pub mod bbolt;
+pub mod certificates;
 pub mod change_file;
 pub mod dns;
 pub mod etcd_wal;

@@ -88,4 +88,4 @@ macro_rules! targets {
     };
 }
 
-targets! { authority bbolt change_file dns etcd_wal json raft_log txn_size }
+targets! { authority bbolt certificates change_file dns etcd_wal json raft_log txn_size }

@@ -1,0 +1,3 @@
+#![no_main]
+
+taffrail_fuzz::target!(certificates);
