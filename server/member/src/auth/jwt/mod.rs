@@ -3,11 +3,13 @@
 //! A token contains the auth revision at which it was issued; any later change of users or roles invalidates it (etcd
 //! auth/jwt.go). Keys are checked at start, so that a member does not start with unusable keys.
 
+mod crypto;
+mod rsa;
+
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, EncodingKey, Header, Validation};
 use serde::{Deserialize, Serialize};
 use taffrail_store::Caller;
@@ -70,6 +72,7 @@ struct Claims {
 
 impl Jwt {
     pub fn new(config: &JwtConfig) -> Result<Jwt, JwtKeyError> {
+        crypto::install();
         let algorithm: Algorithm = config
             .sign_method
             .parse()
@@ -137,16 +140,11 @@ impl JwtKeys<'_> {
     /// Returns the key for verification: the public key, or one derived from the private key. If both are given, they
     /// must match.
     fn verifying(&self, signing: Option<&EncodingKey>) -> Result<DecodingKey, JwtKeyError> {
-        if let (AlgorithmFamily::Hmac, Some(secret)) = (self.algorithm.family(), &self.config.private_key) {
-            return Ok(DecodingKey::from_secret(secret));
-        }
-        let public = self.public()?;
-        let derived = signing.map(|key| self.derive(key)).transpose()?;
-        match (public, derived, signing) {
-            (Some(public), None, _) => Ok(public),
-            (Some(public), Some(_), Some(signing)) => self.check_match(public, signing),
-            (_, Some(derived), _) => Ok(derived),
-            _ => Err(JwtKeyError::Missing),
+        match (self.public()?, signing) {
+            (Some(public), Some(signing)) => self.check_match(public, signing),
+            (None, Some(signing)) => self.check_match(self.derive(signing)?, signing),
+            (Some(public), None) => Ok(public),
+            (None, None) => Err(JwtKeyError::Missing),
         }
     }
 
@@ -165,7 +163,7 @@ impl JwtKeys<'_> {
     }
 
     fn derive(&self, signing: &EncodingKey) -> Result<DecodingKey, JwtKeyError> {
-        let derived = Jwk::from_encoding_key(signing, self.algorithm).and_then(|jwk| DecodingKey::from_jwk(&jwk));
+        let derived = crypto::verifying_key(self.algorithm, signing);
         derived.map_err(|error| self.unreadable("private", &error))
     }
 
@@ -238,6 +236,8 @@ fn der(tag: u8, content: &[u8]) -> Vec<u8> {
 mod tests {
     use std::collections::BTreeMap;
 
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
     use super::*;
 
     // Generated for these tests only.
@@ -281,6 +281,52 @@ MC4CAQAwBQYDK2VwBCIEIOCH/vHEHy0SYnun2i7V1aNzqlVWjKTGnD0tCidCXChh
             let jwt = jwt(method, Some(key), None);
             let token = jwt.token("alice", 7).expect("signed");
             assert_eq!(jwt.caller(&token), Some(alice.clone()), "{method}");
+        }
+    }
+
+    fn testdata(name: &str) -> String {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/src/auth/jwt/testdata");
+        std::fs::read_to_string(format!("{folder}/{name}")).expect(name)
+    }
+
+    #[test]
+    fn keys_and_tokens_of_earlier_versions_keep_working() {
+        for line in testdata("tokens.txt").lines().filter(|line| !line.starts_with('#')) {
+            let [method, private, public, token] = line.split(' ').collect::<Vec<_>>().try_into().expect("four fields");
+            let public = (public != "-").then(|| testdata(public));
+            // This also signs and verifies a new token.
+            let jwt = jwt(method, Some(&testdata(private)), public.as_deref());
+            assert_eq!(jwt.caller(token).expect(line).user, "root");
+
+            let [header, claims, signature] = token.split('.').collect::<Vec<_>>().try_into().expect("three parts");
+            let other_claims = URL_SAFE_NO_PAD.encode(r#"{"username":"root","revision":99}"#);
+            assert_eq!(
+                jwt.caller(&format!("{header}.{other_claims}.{signature}")),
+                None,
+                "{line}"
+            );
+            let valid = URL_SAFE_NO_PAD.decode(signature).expect("base64");
+            for invalid in [
+                Vec::new(),
+                vec![0; valid.len()],
+                vec![0xff; valid.len()],
+                [&[0], &valid[..]].concat(),
+            ] {
+                let invalid = URL_SAFE_NO_PAD.encode(invalid);
+                assert_eq!(jwt.caller(&format!("{header}.{claims}.{invalid}")), None, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_rsa_key_of_an_unusable_size_is_rejected_at_start() {
+        for (method, key, reason) in [
+            ("PS512", "rsa1024", "too short"),
+            ("RS512", "rsa512", "too short"),
+            ("RS256", "rsa4224", "more than 4096 bits"),
+        ] {
+            let error = Jwt::new(&config(method, Some(&testdata(key)), None)).expect_err(key);
+            assert!(error.to_string().contains(reason), "{error}");
         }
     }
 
