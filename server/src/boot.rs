@@ -67,7 +67,10 @@ async fn run_member(config: Config, threads: &ListenerThreads) -> Result<()> {
     let metrics = Arc::new(Metrics::default());
     let unix_time = SystemTime::now().duration_since(UNIX_EPOCH);
     metrics.started_at_s.set(unix_time.unwrap_or_default().as_secs_f64());
-    etcd_dir::take_over(&config)?;
+    let files = OpenFiles::raise_limit();
+    let tracer = config.tracing.clone().map(Tracer::start).transpose()?;
+    // Whatever can refuse the flags must come before this line or be rehearsed in it, while etcd can still start.
+    etcd_dir::take_over(&config, |tls| Listeners::open(&config, tls, files, threads))?;
     let locked = DataDir::lock(&config.data_dir, config.wal_dir.as_deref())?;
     let tls = Tls::new(&config)?;
     let dialer: Arc<dyn Dialer> = tls.dialer.clone();
@@ -78,7 +81,6 @@ async fn run_member(config: Config, threads: &ListenerThreads) -> Result<()> {
         }
         LockedDir::Unclaimed(empty) => empty.claim(&join_or_bootstrap(&config, &dialer).await?)?,
     };
-    let files = OpenFiles::raise_limit();
     let mut listeners = Listeners::open(&config, &tls, files, threads)?;
     removal::refuse_reported(&dir, config.node.force_new_cluster.is_some())?;
     let (node, member) = match start_member(&config, &dir, dialer, files).await {
@@ -95,7 +97,6 @@ async fn run_member(config: Config, threads: &ListenerThreads) -> Result<()> {
     }
     telemetry::watch_leadership(&member, &metrics);
     telemetry::watch_heartbeats(&member, &metrics, config.node.heartbeat_interval);
-    let tracer = config.tracing.clone().map(Tracer::start).transpose()?;
     let api = Api::new(member.clone(), config.api.clone(), metrics.clone(), tracer.clone());
     let serving = listeners.serve(api, &config, &metrics);
     let serve = async {

@@ -10,7 +10,7 @@ use taffrail_e2e::cluster::LocalCluster;
 use taffrail_e2e::requests::{
     With, delete, delete_range, everything, get, grant, op_delete, op_put, put, range, txn, value_is, watch,
 };
-use taffrail_e2e::users::ROOT;
+use taffrail_e2e::users::{ROOT, role};
 use taffrail_e2e::{Client, Member, assert_refusals, ports, program, wait};
 use taffrail_proto::codec::FittingCodec;
 use taffrail_proto::etcdserverpb::{AlarmType, RangeRequest, RangeResponse};
@@ -442,6 +442,34 @@ async fn clusters_that_do_not_fit_are_refused() {
     );
     old.put(put("k", "v")).await;
     assert_eq!(old.range(get("k")).await.count, 1);
+}
+
+#[tokio::test]
+async fn clusters_with_the_same_id_are_refused() {
+    let old = Member::fresh().await;
+    let new = Member::builder().flags(old.bootstrap_flags()).start().await;
+    let exit = adopt(&old.address(), &new.address(), &["--switch"]).exit().await;
+    assert!(
+        exit.code == Some(1) && exit.log.contains("--initial-cluster-token"),
+        "{exit:?}"
+    );
+}
+
+#[tokio::test]
+async fn clusters_are_compared_again_even_if_that_takes_longer_than_the_pause() {
+    let clusters = clusters(&programs()[0]).await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let adopt = clusters.adopt(&["--max-pause=1ms", &format!("--switch-file={}", file.path().display())]);
+    adopt.until_logged("the new cluster is level").await;
+    clusters.old.auth().role_add(role("late")).await.unwrap();
+    clusters.old.put(put("late", "v")).await;
+    wait::until("the copy", async || clusters.new.text("late").await).await;
+    std::fs::write(&file, "switch").unwrap();
+    let exit = adopt.exit().await;
+    assert!(
+        exit.code == Some(1) && exit.log.contains("users, roles or passwords"),
+        "{exit:?}"
+    );
 }
 
 /// Does what `etcdctl alarm disarm` does.

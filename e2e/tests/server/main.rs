@@ -34,6 +34,8 @@ mod slow_requests;
 mod stalled_watchers;
 mod states;
 mod stopped_members;
+mod takeover;
+mod takeover_replay;
 mod tls;
 mod tls_files;
 mod traces;

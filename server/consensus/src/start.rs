@@ -12,7 +12,7 @@ use crate::error::StartError;
 use crate::forward::{Forwarder, PendingForwards};
 use crate::leadership::{LatestTerm, RaftMonitor, manage_members};
 use crate::log::disk::LogDisk;
-use crate::log::{Log, LogOptions, RealDisk};
+use crate::log::{Log, LogOptions, RealDisk, SavedVote};
 use crate::membership::{self, KnownMembers};
 use crate::metrics::NodeMetrics;
 use crate::node::{Leadership, Node, NodeInner, OpenLog, Raft};
@@ -91,6 +91,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
     let applied_state = state.applied_state();
     catch_up_log(&log, &applied_state).await?;
     check(&log, applied_state.position)?;
+    continue_term(&log, member_id).await?;
     let founded = membership::bootstrap_new_cluster(&log, &config).await?;
     let read_members = || KnownMembers::read(&log, &applied_state, member_id).map_err(StartError::Log);
     let mut known = read_members()?;
@@ -276,6 +277,22 @@ pub async fn catch_up_log(log: &Log, applied_state: &AppliedState) -> Result<(),
     tracing::info!(position = ?applied_state.position, "the log continues after an installed snapshot");
     let purged = log.purge(applied_state.position).await;
     purged.map_err(|error| StartError::Log(error.to_string()))
+}
+
+/// A state that was converted from etcd has a term, but no vote yet. Raft takes its term from the vote alone.
+async fn continue_term(log: &Log, member_id: u64) -> Result<(), StartError> {
+    let state = log.state();
+    if state.vote.is_some() || state.last.term == 0 {
+        return Ok(());
+    }
+    let vote = SavedVote {
+        term: state.last.term,
+        voted_for: member_id,
+        committed: false,
+    };
+    log.save_vote(vote)
+        .await
+        .map_err(|error| StartError::Log(error.to_string()))
 }
 
 /// Starts a thread. The receiver resolves once the thread has dropped everything.

@@ -48,6 +48,8 @@ pub struct Adoption<'a> {
     revoked: Option<(i64, Vec<i64>)>,
     /// How long it takes to compare all data.
     comparison: Duration,
+    /// The revision up to which all data was compared.
+    compared: i64,
     /// After a switch that took too long, the next one waits.
     not_before: Instant,
     reported: Report,
@@ -66,6 +68,7 @@ impl<'a> Adoption<'a> {
         let Clusters { old, new, .. } = clusters;
         // No lease may expire while the data is compared.
         let leases = Leases::read(new).await?;
+        clusters.check_ids_differ().await?;
         old.check_alarms().await?;
         let (copied, last) = (new.revision().await?, old.revision().await?);
         ensure!(
@@ -92,6 +95,7 @@ impl<'a> Adoption<'a> {
             copied,
             revoked: None,
             comparison,
+            compared: copied,
             not_before: Instant::now(),
             reported: Report {
                 at: Instant::now(),
@@ -103,8 +107,32 @@ impl<'a> Adoption<'a> {
         })
     }
 
+    /// Returns when the switch can begin. Data that takes too long to compare during the pause is compared here.
+    pub async fn prepare(
+        &mut self,
+        confirmation: &mut Confirmation,
+        proxy: Option<&MovableProxy>,
+        max_pause: Duration,
+    ) -> Result<()> {
+        self.follow(confirmation, proxy).await?;
+        if !self.can_compare_within(max_pause) && self.compared < self.copied {
+            tracing::info!(
+                revision = self.copied,
+                "comparing the data of both clusters before the pause"
+            );
+            self.clusters.compare(self.copied).await?;
+            self.compared = self.copied;
+            self.follow(&mut Confirmation::not_needed(), proxy).await?;
+        }
+        Ok(())
+    }
+
+    fn can_compare_within(&self, max_pause: Duration) -> bool {
+        self.comparison < max_pause / 4
+    }
+
     /// Copies changes until the new cluster is level and the switch is confirmed.
-    pub async fn follow(&mut self, confirmation: &mut Confirmation, proxy: Option<&MovableProxy>) -> Result<()> {
+    async fn follow(&mut self, confirmation: &mut Confirmation, proxy: Option<&MovableProxy>) -> Result<()> {
         let mut check = interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut is_confirmed, mut behind) = (false, i64::MAX);
@@ -310,6 +338,7 @@ impl<'a> Adoption<'a> {
         drop(held);
         tracing::info!(
             revision = self.copied,
+            data_compared_up_to = self.compared,
             pause_ms = started.elapsed().as_millis(),
             "switched to the new cluster"
         );
@@ -327,15 +356,18 @@ impl<'a> Adoption<'a> {
             self.copy(&changes).await?;
         }
         let Clusters { old, new, .. } = self.clusters;
-        tracing::info!("switch: comparing both clusters");
+        tracing::info!("switch: comparing leases, users and revisions");
         let revoked = self.leases.revoked(old).await?;
         ensure!(
             self.leases.revoke(revoked).await?,
             "the new cluster still has keys of a lease that the old one has revoked"
         );
         self.leases.grant_missing(old).await?;
-        if self.comparison < max_pause / 4 {
+        if self.can_compare_within(max_pause) {
             self.clusters.compare(last).await?;
+            self.compared = last;
+        } else {
+            self.clusters.compare_auth().await?;
         }
         // Until then, the ports of other processes may let reads through to the old cluster.
         sleep_until(fenced_at + CHECK_HOLDS).await;

@@ -64,6 +64,11 @@ impl Cluster {
         Ok(())
     }
 
+    pub async fn id(&self) -> Result<u64> {
+        let call = |channel| async move { KvClient::new(channel).range(pb::RangeRequest::new("\0", "")).await };
+        Ok(self.call("read", call).await?.header.unwrap_or_default().cluster_id)
+    }
+
     /// Returns the number of keys in a range.
     pub async fn keys(&self, first: &[u8], end: &[u8]) -> Result<i64> {
         let call = |channel| {

@@ -8,13 +8,30 @@ use super::Clusters;
 const HASH_ATTEMPTS: usize = 5;
 
 impl Clusters {
-    /// Compares all keys and their history up to a revision, and users.
-    pub async fn compare(&self, revision: i64) -> Result<()> {
+    /// The clusters count raft terms and indexes independently, and clients compare them if the ID is the same.
+    pub async fn check_ids_differ(&self) -> Result<()> {
+        let id = self.old.id().await?;
+        ensure!(
+            id != self.new.id().await?,
+            "both clusters have the ID {id:x}, so clients such as Patroni could take the new one for a stale member: \
+             restore the snapshot again with another --initial-cluster-token"
+        );
+        Ok(())
+    }
+
+    /// Compares users and roles, in a time that does not depend on the data.
+    pub async fn compare_auth(&self) -> Result<()> {
         ensure!(
             self.old.auth().await? == self.new.auth().await?,
             "users, roles or passwords of the old cluster have changed since the snapshot: create the new cluster again \
              from a new one"
         );
+        Ok(())
+    }
+
+    /// Compares all keys and their history up to a revision, and users.
+    pub async fn compare(&self, revision: i64) -> Result<()> {
+        self.compare_auth().await?;
         for _ in 0..HASH_ATTEMPTS {
             let expected = self.old.hash(revision).await?;
             let mut found = self.new.hash(revision).await?;

@@ -245,7 +245,8 @@ impl Run<'_> {
             Err(error) => return Some(Err(error)),
         };
         loop {
-            if let Err(error) = ownership.during(adoption.follow(confirmation, self.proxy)).await? {
+            let prepared = adoption.prepare(confirmation, self.proxy, self.args.max_pause);
+            if let Err(error) = ownership.during(prepared).await? {
                 return Some(Err(error));
             }
             let _switching = self.switching.lock().await;

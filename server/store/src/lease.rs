@@ -8,3 +8,8 @@ pub struct Lease {
     /// The remaining time at the last checkpoint, 0 if there was none.
     pub remaining_ttl_s: i64,
 }
+
+impl Lease {
+    /// etcd's MaxLeaseTTL.
+    pub const TTL_MAX_S: i64 = 9_000_000_000;
+}

@@ -61,7 +61,7 @@ pub fn regression(observed: &Observed, member: &ObservedMember) -> Option<String
     }
     let mark = stored_mark(observed)?;
     let state = mark_of(observed, member, facts);
-    // Converting the data of a stock etcd starts a new raft log.
+    // Images of earlier versions reset the term and the index when they convert the data of a stock etcd.
     let has_same_log = state.image == mark.image;
     let compared = [
         ("revision", mark.revision, state.revision, true),

@@ -21,8 +21,6 @@ use crate::{LeaseError, Member, ReadError, WriteError};
 
 pub(crate) use clock::LeaseClock;
 
-/// The longest TTL that etcd grants, in seconds (lessor.go, MaxLeaseTTL).
-const TTL_MAX_S: i64 = 9_000_000_000;
 /// Expired leases processed in one batch.
 const REVOKES_PER_BATCH_MAX: usize = 500;
 /// Maximum number of concurrent revocations.
@@ -44,7 +42,7 @@ pub struct LeaseTtl {
 impl Member {
     /// Grants a lease. With id 0, the member chooses the id. A TTL below the minimum is raised to the minimum.
     pub async fn grant(&self, caller: &Caller, mut grant: LeaseGrantRequest) -> Result<LeaseGrantResponse, LeaseError> {
-        if grant.ttl > TTL_MAX_S {
+        if grant.ttl > taffrail_store::Lease::TTL_MAX_S {
             return Err(LeaseError::TtlTooLarge(grant.ttl));
         }
         self.permit_user(caller).map_err(ReadError::from)?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use clap::{ArgGroup, Args};
 use taffrail_consensus::first_membership;
-use taffrail_store::backup::{ClusterStart, EtcdMember, Migrated};
+use taffrail_store::backup::{ClusterStart, EtcdMember, Migrated, ReplayOptions};
 
 use super::{NewClusterArgs, ReplayedState, StoppedMember};
 use crate::commands::snapshot;
@@ -51,10 +51,24 @@ pub fn run(options: &MigrateArgs) -> Result<()> {
 fn from_etcd(etcd_dir: &Path, options: &MigrateArgs) -> Result<()> {
     let assignment = options.new_cluster.assignment()?;
     let (position, membership) = first_membership(&peers(&assignment.initial_members))?;
-    let base = ClusterStart { position, membership };
+    let mut base = ClusterStart { position, membership };
     eprintln!("reading {} ...", etcd_dir.display());
     let member = EtcdMember::open(etcd_dir, options.wal_dir.as_deref())?;
     check_alone(&member, options.force_single)?;
+    if assignment.initial_members.len() == 1 {
+        base = base.not_before(member.last_position());
+    } else {
+        // All members must start at the same position, and the logs that they are converted from may differ.
+        ensure!(
+            assignment.cluster_id != member.cluster_id(),
+            "the new cluster would have the ID of the old one but a lower raft term, which clients such as Patroni \
+             refuse: choose another --initial-cluster-token"
+        );
+    }
+    let replay = ReplayOptions {
+        all_entries: options.all_entries,
+        ..ReplayOptions::default()
+    };
     if let Some((file, offset)) = member.torn() {
         eprintln!(
             "the last write to {} is incomplete from byte {offset} on and is dropped, as by etcd",
@@ -64,7 +78,7 @@ fn from_etcd(etcd_dir: &Path, options: &MigrateArgs) -> Result<()> {
     let mut migrated = Migrated::default();
     let mut progress = |entries: u64| eprintln!("applied {entries} entries of the log ...");
     data_dir::restore_into(&options.data_dir, &assignment, |store| {
-        migrated = member.migrate(store, &base, options.all_entries, &mut progress)?;
+        migrated = member.migrate(store, &base, replay, &mut progress)?;
         Ok(())
     })?;
     report(&migrated);
@@ -120,11 +134,19 @@ fn to_etcd(etcd_dir: &Path, options: &MigrateArgs) -> Result<()> {
     ));
     let dir = StoppedMember::open(&options.data_dir, options.wal_dir.as_deref())?;
     snapshot::save_to(&ReplayedState::open(&dir)?, &file)?;
+    let (mut new_cluster, old_id) = (options.new_cluster.clone(), dir.identity.cluster_id);
+    if new_cluster.assignment().is_ok_and(|new| new.cluster_id == old_id) {
+        new_cluster.initial_cluster_token += &format!("-{old_id:x}");
+        eprintln!(
+            "the command has another --initial-cluster-token, so that the cluster gets a new ID: etcdutl resets the raft \
+             term, and clients such as Patroni refuse a lower term under the same ID"
+        );
+    }
     println!(
         "now run: etcdutl snapshot restore {} --data-dir {} {}",
         file.display(),
         etcd_dir.display(),
-        options.new_cluster.etcdutl_flags()
+        new_cluster.etcdutl_flags()
     );
     Ok(())
 }

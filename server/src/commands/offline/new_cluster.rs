@@ -7,7 +7,7 @@ use clap::Args;
 use crate::args::Settings;
 use crate::config::{BootstrapConfig, MemberAssignment};
 
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub struct NewClusterArgs {
     /// Name of the member
     #[arg(long, default_value = "default")]

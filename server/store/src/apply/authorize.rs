@@ -14,18 +14,11 @@ pub(super) fn check(writer: &Writer, request: &InternalRaftRequest) -> Result<Re
     if !auth.enabled() {
         return Ok(Ok(()));
     }
-    match permit(writer, auth, &caller(request), request) {
+    match permit(writer, auth, &Caller::of(request), request) {
         Ok(()) => Ok(Ok(())),
         Err(PermitError::Auth(refused)) => Ok(Err(refused.into())),
         Err(PermitError::Failure(why)) => Err(why),
     }
-}
-
-fn caller(request: &InternalRaftRequest) -> Caller {
-    request.header.as_ref().map_or_else(Caller::default, |header| Caller {
-        user: header.username.clone(),
-        auth_revision: header.auth_revision,
-    })
 }
 
 /// Every kind of request is named here. A new kind does not compile until it is added.

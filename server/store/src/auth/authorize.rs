@@ -7,7 +7,7 @@ use bytes::Bytes;
 use taffrail_proto::authpb::permission::Type;
 use taffrail_proto::authpb::{Permission, Role, User};
 use taffrail_proto::etcdserverpb::request_op::Request;
-use taffrail_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use taffrail_proto::etcdserverpb::{DeleteRangeRequest, InternalRaftRequest, PutRequest, RequestOp, TxnRequest};
 
 use super::keys::PermittedKeys;
 use super::{Auth, AuthError, PermitError, ROOT};
@@ -221,6 +221,14 @@ impl Caller {
             user: ROOT.to_owned(),
             auth_revision,
         }
+    }
+
+    /// Returns the caller that a log entry names.
+    pub(crate) fn of(request: &InternalRaftRequest) -> Self {
+        request.header.as_ref().map_or_else(Self::default, |header| Self {
+            user: header.username.clone(),
+            auth_revision: header.auth_revision,
+        })
     }
 
     pub(crate) fn is_anonymous(&self) -> bool {

@@ -8,18 +8,15 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use prost::Message;
-use taffrail_proto::etcdserverpb::InternalRaftRequest;
 
 use super::layout;
 use super::open::{Backup, OpenBackupError};
+use super::replay::EtcdRules;
 use super::restore::{ClusterStart, RestoreError, load_backup};
-use super::wal::{ADD, ADD_LEARNER, EtcdContent, EtcdEntry, EtcdLog, REMOVE, WalError};
-use crate::{ApplyError, Content, Entry, OpenError, Options, Position, Store, StoreFailure};
+use super::wal::{ADD, ADD_LEARNER, EtcdContent, EtcdLog, REMOVE, UPDATE, WalError};
+use crate::{OpenError, Options, Position, Store, StoreFailure};
 
-/// Limits of one engine batch: number of entries, and bytes of their requests.
-const BATCH_ENTRIES_MAX: usize = 512;
-const BATCH_BYTES_MAX: usize = 4 << 20;
+const ENTRIES_BETWEEN_REPORTS: u64 = 512;
 
 /// Why a member's directory could not be migrated. Each text says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +34,10 @@ pub enum MigrateError {
          entry {applied}: start etcd on it once more, or migrate another member"
     )]
     Receiving { snapshot: u64, applied: u64 },
-    #[error("entry {index} cannot be applied ({why}): stop etcd with SIGTERM instead of a kill, and try again")]
+    #[error(
+        "the result of entry {index} of etcd's log is uncertain ({why}): start etcd on this directory, write any key, \
+         stop it with SIGTERM, and try again"
+    )]
     Entry { index: u64, why: String },
     #[error(transparent)]
     Restore(#[from] RestoreError),
@@ -55,7 +55,27 @@ pub struct EtcdMember {
     applied: Position,
     /// Member IDs, and whether each member votes.
     members: BTreeMap<u64, bool>,
+    description: Option<Bytes>,
     _lock: File,
+}
+
+/// How the entries that the database lacks are applied.
+#[derive(Debug, Clone, Copy)]
+pub struct ReplayOptions {
+    /// If the cluster had several members, applies everything in the log instead of what is known to be committed.
+    pub all_entries: bool,
+    /// etcd raises shorter TTLs to this one, which depends on its election timeout.
+    pub lease_ttl_min_s: i64,
+}
+
+impl Default for ReplayOptions {
+    /// Assumes etcd's default election timeout.
+    fn default() -> Self {
+        Self {
+            all_entries: false,
+            lease_ttl_min_s: 2,
+        }
+    }
 }
 
 /// Summary of a migration.
@@ -76,7 +96,7 @@ impl EtcdMember {
     pub fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Self, MigrateError> {
         let member = data_dir.join("member");
         let db = member.join("snap").join("db");
-        let lock = lock(&db)?;
+        let lock = lock_database(&db)?;
         let backup = Backup::open(&db)?;
         // If the member was killed soon after its first start, everything is still in its log.
         let applied = backup.position()?.unwrap_or_default();
@@ -90,6 +110,7 @@ impl EtcdMember {
         }
         let mut opened = Self {
             members: backup.member_votes()?,
+            description: backup.value(layout::MEMBERS, &layout::member_key(log.owner.member_id))?,
             backup,
             log,
             wal,
@@ -106,6 +127,11 @@ impl EtcdMember {
             let EtcdContent::Configuration(change) = entry?.content else {
                 continue;
             };
+            // A second addition is a promotion, which has no URLs.
+            let describes = change.kind == UPDATE || (change.kind != REMOVE && self.description.is_none());
+            if describes && change.member_id == self.log.owner.member_id {
+                self.description = Some(change.description);
+            }
             match change.kind {
                 ADD => drop(self.members.insert(change.member_id, true)),
                 ADD_LEARNER => drop(self.members.insert(change.member_id, false)),
@@ -129,11 +155,15 @@ impl EtcdMember {
         &self.members
     }
 
-    /// Returns this member as JSON, if the database has it.
-    pub fn description(&self) -> Result<Option<Bytes>, MigrateError> {
-        Ok(self
-            .backup
-            .value(layout::MEMBERS, &layout::member_key(self.member_id()))?)
+    /// Returns this member as JSON, if the database or the log has it.
+    pub fn description(&self) -> Option<&Bytes> {
+        self.description.as_ref()
+    }
+
+    /// Returns the highest term and index that the member can have reported to a client.
+    pub fn last_position(&self) -> Position {
+        let term = self.log.term.max(self.log.last.term).max(self.applied.term);
+        Position::new(term, self.log.last.index.max(self.applied.index))
     }
 
     /// Returns all members as JSON if the directory comes from a restore, and no leader has written to it since. Its log
@@ -166,31 +196,30 @@ impl EtcdMember {
         }
     }
 
-    /// Builds a store in `store_dir`, which must be absent or empty. If the cluster had several members, `all_entries`
-    /// applies everything in the log instead of only what is known to be committed. `progress` is called with the
-    /// number of entries applied so far.
+    /// Builds a store in `store_dir`, which must be absent or empty. `progress` is called with the number of entries
+    /// applied so far.
     pub fn migrate(
         &self,
         store_dir: &Path,
         base: &ClusterStart,
-        all_entries: bool,
+        options: ReplayOptions,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Migrated, MigrateError> {
         let summary = load_backup(&self.backup, store_dir, self.applied)?;
         let (store, mut applier) = Store::open(store_dir, &Options::default())?;
-        let last_index = self.last_index(all_entries);
-        let (mut batch, mut bytes, mut replayed) = (Vec::new(), 0, 0);
+        let last_index = self.last_index(options.all_entries);
+        let rules = EtcdRules {
+            lease_ttl_min_s: options.lease_ttl_min_s,
+            may_predate_3_6: self.backup.storage_version()?.is_none(),
+        };
+        let mut replayed = 0;
         for entry in self.log.entries(last_index) {
-            let entry = translate(entry?)?;
-            bytes += request_bytes(&entry);
-            batch.push(entry);
-            if batch.len() >= BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
-                replayed += apply(&mut applier, &mut batch)?;
-                bytes = 0;
+            rules.apply(entry?, &store.view(), &mut applier)?;
+            replayed += 1;
+            if replayed % ENTRIES_BETWEEN_REPORTS == 0 {
                 progress(replayed);
             }
         }
-        replayed += apply(&mut applier, &mut batch)?;
         applier.rebase(base)?;
         store.persist()?;
         let view = store.view();
@@ -206,7 +235,7 @@ impl EtcdMember {
 }
 
 /// Takes the lock of the database file. etcd takes the same lock whenever it opens the file.
-fn lock(db: &Path) -> Result<File, MigrateError> {
+pub fn lock_database(db: &Path) -> Result<File, MigrateError> {
     let no_database = |source| MigrateError::NoDatabase {
         db: db.to_path_buf(),
         source,
@@ -216,77 +245,6 @@ fn lock(db: &Path) -> Result<File, MigrateError> {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(MigrateError::InUse(db.to_path_buf())),
         Err(TryLockError::Error(source)) => Err(no_database(source)),
-    }
-}
-
-fn apply(applier: &mut crate::Applier, batch: &mut Vec<Entry>) -> Result<u64, MigrateError> {
-    for applied in applier.apply(batch)? {
-        if let Err(ApplyError::Malformed(why)) = applied.answer {
-            return Err(MigrateError::Entry {
-                index: applied.position.index,
-                why,
-            });
-        }
-    }
-    let count = batch.len() as u64;
-    batch.clear();
-    Ok(count)
-}
-
-/// Converts an entry. Members, versions and requests of etcd's v2 API are dropped, because they belong to the old
-/// cluster.
-fn translate(entry: EtcdEntry) -> Result<Entry, MigrateError> {
-    let position = entry.position;
-    let content = match entry.content {
-        EtcdContent::Configuration(_) => Content::Blank,
-        EtcdContent::Request(bytes) => request(bytes).map_err(|why| MigrateError::Entry {
-            index: position.index,
-            why,
-        })?,
-    };
-    Ok(Entry { position, content })
-}
-
-fn request(bytes: Bytes) -> Result<Content, String> {
-    if bytes.is_empty() || is_v2_request(&bytes) {
-        return Ok(Content::Blank);
-    }
-    let request = InternalRaftRequest::decode(bytes.clone()).map_err(|why| why.to_string())?;
-    let of_the_cluster = request.cluster_version_set.is_some()
-        || request.cluster_member_attr_set.is_some()
-        || request.downgrade_info_set.is_some()
-        || request.downgrade_version_test.is_some();
-    let added = request.auth_user_add.as_ref();
-    let changed = request.auth_user_change_password.as_ref();
-    let unhashed = added.is_some_and(|add| !add.password.is_empty() && add.hashed_password.is_empty())
-        || changed.is_some_and(|change| !change.password.is_empty() && change.hashed_password.is_empty());
-    if unhashed {
-        return Err("it carries a password that etcd 3.4 hashes when it starts".to_owned());
-    }
-    // Old versions of etcd sent reads through the log. They change nothing.
-    let changes_nothing = request.range.is_some() || of_the_cluster;
-    Ok(if changes_nothing {
-        Content::Blank
-    } else {
-        Content::Request(bytes)
-    })
-}
-
-/// Returns whether this is a request of the v2 API. etcd up to 3.5 logs them for members and versions, either bare or
-/// as field 2 of the envelope.
-fn is_v2_request(bytes: &Bytes) -> bool {
-    #[derive(Clone, PartialEq, prost::Message)]
-    struct V2Envelope {
-        #[prost(bytes = "bytes", optional, tag = "2")]
-        old: Option<Bytes>,
-    }
-    V2Envelope::decode(bytes.clone()).is_ok_and(|envelope| envelope.old.is_some())
-}
-
-fn request_bytes(entry: &Entry) -> usize {
-    match &entry.content {
-        Content::Request(bytes) | Content::Membership(bytes) => bytes.len(),
-        Content::Blank => 0,
     }
 }
 
@@ -311,7 +269,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let member = EtcdMember::open(&fixture(), None).unwrap();
         assert_eq!(member.members().len(), 1);
-        let migrated = member.migrate(dir.path(), &base(), false, &mut |_| {}).unwrap();
+        let migrated = member
+            .migrate(dir.path(), &base(), ReplayOptions::default(), &mut |_| {})
+            .unwrap();
         assert_eq!((migrated.revision, migrated.skipped_entries), (8, 0));
         assert!(migrated.replayed > 0);
         let (store, applier) = Store::open(dir.path(), &Options::default()).unwrap();
@@ -335,14 +295,5 @@ mod tests {
         etcd.try_lock().unwrap();
         let refused = EtcdMember::open(dir.path(), None);
         assert!(matches!(refused, Err(MigrateError::InUse(_))));
-    }
-
-    #[test]
-    fn requests_of_the_v2_api_are_recognised() {
-        // ID 7, method "PUT", path "/0/members": as etcd 3.4 logs a member's name.
-        let old = Bytes::from_static(b"\x08\x07\x12\x03PUT\x1a\x0a/0/members");
-        assert!(matches!(request(old), Ok(Content::Blank)));
-        let put = InternalRaftRequest::from(taffrail_proto::etcdserverpb::PutRequest::default());
-        assert!(matches!(request(put.encode_to_vec().into()), Ok(Content::Request(_))));
     }
 }

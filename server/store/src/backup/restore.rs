@@ -70,6 +70,14 @@ pub struct ClusterStart {
     pub membership: Bytes,
 }
 
+impl ClusterStart {
+    /// Continues the term and index of an earlier log. Clients such as Patroni refuse a cluster whose term goes back.
+    pub fn not_before(self, last: Position) -> Self {
+        let position = Position::new(self.position.term.max(last.term), self.position.index.max(last.index));
+        Self { position, ..self }
+    }
+}
+
 /// Builds a store in `store_dir`, which must be absent or empty, from the snapshot file at `path`. Without a base, the
 /// store can be inspected, but no member can start with it.
 pub fn restore(

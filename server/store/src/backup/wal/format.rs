@@ -90,6 +90,7 @@ pub struct ConfigurationChange {
 
 pub const ADD: i32 = 0;
 pub const REMOVE: i32 = 1;
+pub const UPDATE: i32 = 2;
 pub const ADD_LEARNER: i32 = 3;
 
 /// Returns the bytes of the record and of its padding, or None if nothing was written here.

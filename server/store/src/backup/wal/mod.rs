@@ -19,7 +19,7 @@ use crate::Position;
 use format::{CHECKSUM, ENTRY, HardState, METADATA, SNAPSHOT, STATE, SnapshotMark, WalEntry, WalRecord};
 use segment::{SegmentEnd, SegmentReader, io_error};
 
-pub use format::{ADD, ADD_LEARNER, ConfigurationChange, REMOVE, WalMetadata};
+pub use format::{ADD, ADD_LEARNER, ConfigurationChange, REMOVE, UPDATE, WalMetadata};
 
 /// A log that was read and verified once.
 #[derive(Debug)]
@@ -28,6 +28,8 @@ pub struct EtcdLog {
     pub owner: WalMetadata,
     /// Entries up to this index are known to be committed.
     pub commit: u64,
+    /// The member's last term, which may have no entry.
+    pub term: u64,
     /// The newest raft snapshot that the log mentions.
     pub snapshot: Position,
     /// The last entry.
@@ -59,6 +61,7 @@ impl EtcdLog {
             segments: segments(dir)?,
             owner: WalMetadata::default(),
             commit: 0,
+            term: 0,
             snapshot: Position::default(),
             last: Position::default(),
             torn: None,
@@ -99,7 +102,10 @@ impl EtcdLog {
         let data = record.data.clone().unwrap_or_default();
         match record.kind {
             METADATA => self.owner = WalMetadata::decode(data).ok()?,
-            STATE => self.commit = HardState::decode(data).ok()?.commit,
+            STATE => {
+                let state = HardState::decode(data).ok()?;
+                (self.term, self.commit) = (state.term, state.commit);
+            }
             SNAPSHOT => {
                 let SnapshotMark { index, term } = SnapshotMark::decode(data).ok()?;
                 self.snapshot = self.snapshot.max(Position { term, index });
@@ -122,6 +128,7 @@ impl EtcdLog {
             .checked_add(1)
             .and_then(|next| position.index.checked_sub(next))
         else {
+            self.locations.clear();
             return Ok(());
         };
         if before > self.locations.len() as u64 {
@@ -178,6 +185,9 @@ fn read_frame(path: &Path, offset: u64) -> std::io::Result<Bytes> {
 
 /// Returns the segments in order. Fails if one is missing.
 fn segments(dir: &Path) -> Result<Vec<PathBuf>, WalError> {
+    if matches!(dir.try_exists(), Ok(false)) {
+        return Err(WalError::None(dir.to_path_buf()));
+    }
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(|source| io_error(dir, source))? {
         let name = entry.map_err(|source| io_error(dir, source))?.file_name();
