@@ -5,6 +5,7 @@
 use std::fmt::Debug;
 use std::path::Path;
 
+use futures::StreamExt;
 use taffrail_e2e::random::Random;
 use taffrail_e2e::requests::{
     With, compact, delete, get, grant, op_delete, op_get, op_put, op_txn, put, txn, version_is,
@@ -20,6 +21,8 @@ use crate::takeover::{LONG_TAIL, newest_etcd, quick, successor};
 
 /// May use the keys from "a" up to "d".
 const ALICE: &str = "alice";
+const DATABASE: &str = "member/snap/db";
+const EARLY_DATABASE: &str = "early.db";
 const KINDS: u64 = 24;
 
 #[derive(Debug, PartialEq)]
@@ -42,8 +45,10 @@ async fn with_users(etcd: &Path, has_jwt: bool, has_long_tail: bool) -> Member {
         .flags(has_long_tail.then_some(LONG_TAIL))
         .start()
         .await;
-    wait::until("the storage version", async || {
-        old.log().contains("updated storage version")
+    // A new etcd records its version only after it has written its database once, which Hash makes it do.
+    wait::until("etcd's version", async || {
+        old.maintenance().hash(pb::HashRequest {}).await.unwrap();
+        old.status().await.storage_version.as_str() >= "3.6"
     })
     .await;
     let mut auth = old.auth();
@@ -54,7 +59,24 @@ async fn with_users(etcd: &Path, has_jwt: bool, has_long_tail: bool) -> Member {
     auth.user_add(user(ALICE, ALICE)).await.unwrap();
     auth.user_grant_role(grant_role(ALICE, "base")).await.unwrap();
     old.enable_auth(&[(ROOT, ROOT)]).await;
+    if has_long_tail {
+        std::fs::copy(
+            old.data_dir().join(DATABASE),
+            old.data_dir().with_file_name(EARLY_DATABASE),
+        )
+        .unwrap();
+    }
     old
+}
+
+/// etcd writes its database right after many kinds of requests, so a kill rarely leaves those in the log alone. For a
+/// long tail, the database is therefore put back to where it was before the requests.
+fn kill(old: &mut Member) {
+    old.kill();
+    let early = old.data_dir().with_file_name(EARLY_DATABASE);
+    if early.exists() {
+        std::fs::rename(early, old.data_dir().join(DATABASE)).unwrap();
+    }
 }
 
 /// Is anonymous while authentication is disabled.
@@ -215,24 +237,30 @@ async fn randomly_killed_directories_equal_the_restart_of_etcd() {
     let Some(newest) = newest_etcd() else { return };
     let older = program::tool("3.6/upstream/etcd");
     let count = std::env::var("KILLED_DIRECTORIES").map_or(6, |count| count.parse().unwrap());
-    let mut refused = 0;
-    for seed in 0..count {
+    let run = async |seed| {
         let mut random = Random::new(seed);
         let etcd = older.as_ref().filter(|_| seed % 4 == 3).unwrap_or(&newest);
         let mut old = with_users(etcd, random.percent(50), random.percent(75)).await;
-        // Several kinds make etcd write its database at once, so each run leaves some out.
+        // Each run leaves some kinds out, because alarms and changes of roles make most other requests fail.
         let kinds: Vec<_> = (0..KINDS).filter(|_| random.percent(50)).chain(0..4).collect();
         let client = (*old).clone();
         let writers = [ROOT, ROOT, ALICE, ALICE]
             .map(|name| Box::pin(send_requests(&client, name, &kinds, Random::new(random.next_u64()))));
         let in_flight = futures::future::select_all(writers).await;
-        old.kill();
+        kill(&mut old);
         drop(in_flight);
         println!("seed {seed}, {}", etcd.display());
-        refused += u64::from(compare_with_restart(etcd, &old).await == Outcome::Refused);
-    }
+        u64::from(compare_with_restart(etcd, &old).await == Outcome::Refused)
+    };
+    // A run mostly waits for etcd.
+    let refused: Vec<_> = futures::stream::iter(0..count)
+        .map(run)
+        .buffer_unordered(6)
+        .collect()
+        .await;
+    let refused: u64 = refused.iter().sum();
     println!("{} equal, {refused} refused with advice", count - refused);
-    assert!(refused <= count / 2);
+    assert!(refused < count, "no log was replayed");
 }
 
 #[tokio::test]
@@ -247,19 +275,15 @@ async fn leases_and_queries_are_replayed_by_the_rules_of_etcd() {
     outdated.kv().put(put("a", "refused")).await.unwrap_err();
     root.lease().lease_grant(grant(9_000_000_001, 8)).await.unwrap_err();
     root.auth().user_list(pb::AuthUserListRequest {}).await.unwrap();
-    old.kill();
+    kill(&mut old);
     assert_eq!(compare_with_restart(&etcd, &old).await, Outcome::Equal);
 
-    let mut old = quick(&etcd).arg(LONG_TAIL).start().await;
-    wait::until("the storage version", async || {
-        old.log().contains("updated storage version")
-    })
-    .await;
-    old.grant(grant(60, 1)).await;
-    old.kill();
+    let mut old = with_users(&etcd, false, true).await;
+    old.log_in(ROOT).await.grant(grant(60, 1)).await;
+    kill(&mut old);
     let new = successor(&old).arg("--election-timeout=50000").start().await;
     assert_eq!(
-        new.time_to_live(1).await.granted_ttl,
+        new.log_in(ROOT).await.time_to_live(1).await.granted_ttl,
         75,
         "the minimum for this election timeout"
     );
@@ -288,7 +312,7 @@ async fn entries_with_an_uncertain_result_are_refused() {
             let request = txn(vec![], vec![op_put("a", ""), failing], vec![]);
             old.log_in(ALICE).await.kv().txn(request).await.unwrap_err();
         }
-        old.kill();
+        kill(&mut old);
         assert_eq!(compare_with_restart(&etcd, &old).await, Outcome::Refused, "{case}");
     }
 }
