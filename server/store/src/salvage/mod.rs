@@ -164,7 +164,12 @@ fn damage(error: OpenError) -> Result<String, OpenError> {
 }
 
 fn is_damage(failure: &StoreFailure) -> bool {
-    use ErrorKind::{InvalidData, InvalidInput, NotFound, UnexpectedEof};
+    use ErrorKind::{AlreadyExists, InvalidData, InvalidInput, NotFound, UnexpectedEof};
     let kind = failure.io_kind();
-    kind.is_none_or(|kind| matches!(kind, NotFound | UnexpectedEof | InvalidData | InvalidInput))
+    kind.is_none_or(|kind| {
+        matches!(
+            kind,
+            NotFound | AlreadyExists | UnexpectedEof | InvalidData | InvalidInput
+        )
+    })
 }
