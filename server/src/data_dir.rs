@@ -94,6 +94,7 @@ impl DataDir {
             _lock: lock,
         };
         create(&dir.wal)?;
+        crate::log_owner::claim(&dir.wal, &dir.identity)?;
         keep_etcd_out(&dir.root);
         Ok(dir)
     }

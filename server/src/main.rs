@@ -11,6 +11,7 @@ mod data_dir;
 mod etcd_client;
 mod etcd_dir;
 mod hex;
+mod log_owner;
 mod memory;
 mod open_files;
 mod proxy;

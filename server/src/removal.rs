@@ -63,8 +63,9 @@ fn advice(dir: &DataDir) -> String {
     format!(
         "a peer reported that this member was removed, by `member remove` or --force-new-cluster. Its data is kept and may \
          contain writes that the cluster lacks: `taffrail snapshot save` exports it. To rejoin, add the member again with \
-         an empty data directory. If --force-new-cluster was a mistake, stop the forced member, delete {} and start this \
-         member again",
+         an empty data directory. If --force-new-cluster was a mistake, or if this member was just restored from a \
+         snapshot: stop the members of the other cluster, move their data directories away, delete {} and start this member \
+         again",
         dir.marker(REPORTED).display()
     )
 }

@@ -83,3 +83,37 @@ async fn the_main_thread_has_no_part_in_writes() {
     }
     assert!(waits() < before + 10, "from {before} to {}", waits());
 }
+
+#[tokio::test]
+async fn the_log_of_another_data_directory_is_refused() {
+    use taffrail_e2e::{program, restore::run};
+    let (mut own, mut other) = (Member::fresh().await, Member::fresh().await);
+    other.put(put("foreign", "v")).await;
+    own.terminate().await;
+    other.terminate().await;
+    let wal_dir = format!("--wal-dir={}", other.data_dir().join("member/wal").display());
+    let exit = Member::builder()
+        .data_dir(own.data_dir())
+        .arg(&wal_dir)
+        .start_refused()
+        .await;
+    assert!(exit.log.contains("belongs to another data directory"), "{}", exit.log);
+    let (dir, file) = (own.data_dir().to_str().unwrap(), other.data_dir().join("saved.db"));
+    for salvage in ["--salvage=true", "--salvage=false"] {
+        run(
+            program::taffrail(),
+            &[
+                "snapshot",
+                "save",
+                file.to_str().unwrap(),
+                "--data-dir",
+                dir,
+                &wal_dir,
+                salvage,
+            ],
+        );
+        assert!(!file.exists());
+    }
+    own.start().await;
+    assert_eq!(own.text("foreign").await, None);
+}

@@ -7,6 +7,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use taffrail_e2e::certificates::{TlsClientOptions, Trust};
+use taffrail_e2e::cluster::LocalCluster;
 use taffrail_e2e::requests::put;
 use taffrail_e2e::restore::run;
 use taffrail_e2e::{Member, MemberBuilder, ports, program, wait};
@@ -245,4 +246,58 @@ async fn a_database_without_a_log_is_served_if_it_is_a_snapshot_or_the_start_is_
     assert_refused(successor(&old), "--force-new-cluster").await;
     let forced = successor(&old).arg("--force-new-cluster").start().await;
     assert_eq!(forced.text("k").await.unwrap(), "v");
+}
+
+#[tokio::test]
+async fn stock_members_exit_when_they_return_after_a_forced_takeover() {
+    let Some(etcd) = newest_etcd() else { return };
+    let mut cluster = LocalCluster::of(3).program(&etcd).start().await;
+    (0..3).for_each(|member| cluster.kill(member));
+    let flags = [
+        "--force-new-cluster".to_owned(),
+        format!("--listen-peer-urls={}", cluster.peer_url(0)),
+    ];
+    let _survivor = Member::builder()
+        .data_dir(&cluster.data_dir(0))
+        .flags(flags)
+        .start()
+        .await;
+    for member in 1..3 {
+        let exit = cluster.run_refused(member).await;
+        assert!(exit.log.contains("permanently removed"), "{}", exit.log);
+    }
+}
+
+#[tokio::test]
+async fn a_member_joins_on_the_directory_of_a_stock_etcd_that_could_not() {
+    let Some(etcd) = newest_etcd() else { return };
+    let first = Member::fresh().await;
+    first.put(put("k", "v")).await;
+    let url = format!("http://127.0.0.1:{}", ports::free());
+    let flags = [
+        "--name=second".to_owned(),
+        "--initial-cluster-state=existing".to_owned(),
+        format!("--listen-peer-urls={url}"),
+        format!("--initial-advertise-peer-urls={url}"),
+        format!(
+            "--initial-cluster=first={},second={url}",
+            first.members().await[0].peer_ur_ls[0]
+        ),
+    ];
+    let add = MemberAddRequest {
+        peer_ur_ls: vec![url],
+        is_learner: false,
+    };
+    first.cluster().member_add(add).await.unwrap();
+    let mut stock = quick(&etcd).flags(flags.clone()).build();
+    assert!(
+        stock
+            .try_start()
+            .await
+            .unwrap_err()
+            .log
+            .contains("stock etcd cannot join")
+    );
+    let second = successor(&stock).flags(flags).start().await;
+    assert_eq!(second.text("k").await.as_deref(), Some("v"));
 }

@@ -38,7 +38,7 @@ mod tests;
 pub use config::{ForceNewCluster, LogSizes, NodeConfig, NodeSettings};
 pub use error::{ChangeError, ConsensusError, MoveLeaderError, PeerRequestError, StartError};
 pub use leadership::Follower;
-pub use membership::{StoredMembers, first_membership};
+pub use membership::{StoredMembers, first_membership, with_former_members};
 pub use membership_change::MemberChange;
 pub use metrics::{MemberId, NodeMetrics, histogram};
 pub use node::{Leadership, Node, PeerRequestHandler};

@@ -73,6 +73,15 @@ pub fn with_removed(bytes: &[u8], before: Option<&Bytes>) -> Result<Bytes, Strin
     write(&record)
 }
 
+/// Records those of `former` as removed that are not in this stored membership.
+pub fn with_former_members(bytes: &[u8], former: impl Iterator<Item = u64>) -> Result<Bytes, String> {
+    let mut record = read(bytes)?;
+    record
+        .removed
+        .extend(former.filter(|id| !record.peers.contains_key(id)));
+    write(&record)
+}
+
 pub fn removed(bytes: &[u8]) -> Result<BTreeSet<u64>, String> {
     Ok(read(bytes)?.removed)
 }

@@ -64,7 +64,10 @@ impl Layout {
         for (path, is_elsewhere) in [
             (&self.root, is_mount_point(&self.root)),
             (&snap, snap.is_symlink() || is_mount_point(&snap)),
-            (&snap.join("db"), snap.join("db").is_symlink()),
+            (
+                &snap.join("db"),
+                snap.join("db").is_symlink() || is_mount_point(&snap.join("db")),
+            ),
             (&wal, !wal.is_symlink() && is_mount_point(&wal)),
         ] {
             ensure!(
@@ -207,7 +210,16 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-fn is_mount_point(dir: &Path) -> bool {
+fn is_mount_point(path: &Path) -> bool {
+    // A bind mount can have the same device as its parent.
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, StatxAttributes, StatxFlags, statx};
+        let status = statx(CWD, path, AtFlags::empty(), StatxFlags::empty());
+        if status.is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT)) {
+            return true;
+        }
+    }
     let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
-    device(dir) != device(&dir.join(".."))
+    path.is_dir() && device(path) != device(&path.join(".."))
 }

@@ -47,7 +47,11 @@ pub fn take_over<T>(config: &Config, rehearse: impl FnOnce(&Tls) -> Result<T>) -
 fn convert<T>(config: &Config, layout: &Layout, rehearse: impl FnOnce(&Tls) -> Result<T>) -> Result<()> {
     layout.check()?;
     // Keeps etcd from starting until its directory is replaced.
-    let source = Source::open(config)?;
+    let Some(source) = Source::open(config)? else {
+        tracing::info!("found an empty database of etcd, setting it aside");
+        let snap = config.data_dir.join("member/snap");
+        return layout::set_aside(&snap, &snap.with_extension("etcd"));
+    };
     let assignment = source.assignment(config)?;
     let _rehearsed = rehearse(&generated_keys::trial_tls(config)?)?;
     let members = assignment.initial_members.len();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
-use taffrail_consensus::first_membership;
+use taffrail_consensus::{first_membership, with_former_members};
 use taffrail_store::backup::{
     self, Backup, ClusterStart, EtcdMember, MigrateError, ReplayOptions, RestoreOptions, WalError,
 };
@@ -24,25 +24,31 @@ pub enum Source {
 }
 
 impl Source {
-    pub fn open(config: &Config) -> Result<Self> {
+    /// Returns None if etcd has stored nothing, as after a failed attempt to join.
+    pub fn open(config: &Config) -> Result<Option<Self>> {
         let wal = match EtcdMember::open(&config.data_dir, config.wal_dir.as_deref()) {
             Err(MigrateError::Log(WalError::None(wal))) => wal,
-            member => return Ok(Self::Member(Box::new(member?))),
+            member => return Ok(Some(Self::Member(Box::new(member?)))),
         };
         let path = config.data_dir.join("member/snap/db");
         let lock = backup::lock_database(&path)?;
         let is_snapshot = backup::has_checksum(lock.metadata()?.len());
+        let database = Backup::open(&path)?;
+        if !is_snapshot && database.position()?.is_none() && database.buckets().all(|(name, _)| name != "key") {
+            return Ok(None);
+        }
         ensure!(
             is_snapshot || is_forced(config),
             "{} holds no write-ahead log of etcd, so the database may lack the last writes: set --wal-dir as for etcd. \
-             If the log is lost, start once with --force-new-cluster, or use `taffrail snapshot restore --skip-hash-check`",
+             If the log is lost, replace this member. If no other member has the data, start once with \
+             --force-new-cluster, or use `taffrail snapshot restore --skip-hash-check`",
             wal.display()
         );
-        Ok(Self::Database {
+        Ok(Some(Self::Database {
             path,
             is_snapshot,
             _lock: lock,
-        })
+        }))
     }
 
     /// As in etcd, the IDs come from the log, and from the flags only if there is no log.
@@ -59,6 +65,9 @@ impl Source {
         let mut start = ClusterStart { position, membership };
         match self {
             Self::Member(member) => {
+                // A forced takeover drops the others. They are told so if they return.
+                start.membership = with_former_members(&start.membership, member.members().keys().copied())
+                    .map_err(anyhow::Error::msg)?;
                 // Several members come from a restore. They have served no client, and must all start alike.
                 if assignment.initial_members.len() == 1 {
                     start = start.not_before(member.last_position());

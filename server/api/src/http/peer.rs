@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use serde_json::{Value, json};
@@ -24,6 +24,7 @@ pub fn peer_routes(member: Member, storage_version: String) -> Router {
         .route("/members", get(members))
         .route("/version", get(version))
         .route("/raft/probing", get(probing))
+        .route("/raft/stream/{*stream}", get(stock_etcd_stream))
         .method_not_allowed_fallback(async || probes::method_not_allowed())
         .fallback(not_found)
         .layer(axum::middleware::from_fn(redirect_to_clean_path))
@@ -62,4 +63,15 @@ async fn probing() -> String {
         "{}\n",
         json!({"OK": true, "Now": timestamp(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros())})
     )
+}
+
+/// Tells a stock etcd that a forced takeover has removed it, so that it exits instead of forming a second cluster.
+async fn stock_etcd_stream(State(member): State<Member>, headers: HeaderMap) -> Response {
+    let id_in = |name: &str| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
+    let is_removed = id_in("x-server-from").is_some_and(|id| member.was_removed(id));
+    if !is_removed || id_in("x-etcd-cluster-id") != Some(member.cluster_id()) {
+        return not_found().await;
+    }
+    let version = [("x-server-version", member.config().version.clone())];
+    (StatusCode::GONE, version, "removed member\n").into_response()
 }

@@ -44,6 +44,10 @@ impl Member {
         self.0.node.active_peers()
     }
 
+    pub fn was_removed(&self, id: u64) -> bool {
+        self.0.node.was_removed(id)
+    }
+
     /// Returns None if the membership does not contain this member yet.
     fn refresh_is_learner(&self) -> Option<bool> {
         let is_learner = self.0.node.members().get(&self.id()).map(|peer| peer.learner);

@@ -29,8 +29,10 @@ impl StoppedMember {
                 root.join("identity.json").display()
             );
         };
+        let wal = wal_dir.map_or_else(|| root.join("wal"), Path::to_owned);
+        crate::log_owner::check(&wal, &identity)?;
         Ok(Self {
-            wal: wal_dir.map_or_else(|| root.join("wal"), Path::to_owned),
+            wal,
             root,
             identity,
             _lock: lock,

@@ -9,7 +9,7 @@ use taffrail_store::{SalvagedStore, StoppedStore};
 use super::ReplayedState;
 use super::directory::lock_member;
 use super::state::is_alone;
-use crate::data_dir::store_in;
+use crate::data_dir::{read_identity, store_in};
 
 pub struct Salvage {
     pub state: ReplayedState,
@@ -29,6 +29,9 @@ impl Salvage {
             root.display()
         );
         let wal = wal_dir.map_or_else(|| root.join("wal"), Path::to_owned);
+        if let Ok(Some(identity)) = read_identity(&root) {
+            crate::log_owner::check(&wal, &identity).context("to salvage the store alone, name an empty --wal-dir")?;
+        }
         eprintln!("reading the raft log ...");
         let log = SalvagedLog::open(&wal)?;
         eprintln!("verifying the store ...");
