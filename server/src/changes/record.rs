@@ -20,7 +20,8 @@ pub struct Record {
     #[command(flatten)]
     cluster: ClusterFlags,
     /// Also watch all other members, at the URLs that they advertise
-    #[arg(long = "cluster", env = "TAFFRAIL_RECORD_CLUSTER")]
+    #[arg(long = "cluster", env = "TAFFRAIL_RECORD_CLUSTER", action = clap::ArgAction::Set)]
+    #[arg(num_args = 0..=1, require_equals = true, default_value_t = false, default_missing_value = "true")]
     all_members: bool,
     /// How long changes wait until they are written to a file
     #[arg(long, default_value = "500ms", value_parser = duration, value_name = "DURATION")]

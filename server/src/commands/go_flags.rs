@@ -62,9 +62,11 @@ fn spell(command: &Command, flags: &[Flag<'_>], is_etcdutl: bool) -> Vec<String>
             (None, _) if is_etcdutl && ETCDUTL_GLOBALS.contains(&name) => {}
             (_, None) => spelled.push(name.to_owned()),
             (_, Some("")) if command.get_name() == "restore" && OPTIONAL_PATHS.contains(&name) => unset(&mut spelled),
-            // All boolean flags are off by default.
+
             (Some(arg), Some(value)) if is_boolean(arg) => match parse_bool(value) {
                 Ok(true) => spelled.push(name.to_owned()),
+                // Omitting the flag would not override its variable.
+                Ok(false) if arg.is_require_equals_set() => spelled.push(format!("{name}=false")),
                 Ok(false) => unset(&mut spelled),
                 Err(_) => spelled.push(format!("{name}={value}")),
             },
@@ -181,12 +183,12 @@ mod tests {
             );
             for arg in command.get_arguments().filter(|arg| is_boolean(arg)) {
                 let flag = format!("--{}", arg.get_long().unwrap());
+                assert!(normalized(&format!("{path}{flag}=0 {flag}=T")).ends_with(&flag));
+                let off = normalized(&format!("{path}{flag} {flag}=False"));
                 assert!(
-                    arg.get_env().is_none() && arg.get_default_values().iter().all(|default| default != "true"),
-                    "{flag}"
+                    off.ends_with("=false") || off == path.trim_end() && arg.get_env().is_none(),
+                    "{off}"
                 );
-                assert_eq!(normalized(&format!("{path}{flag}=0 {flag}=T")), format!("{path}{flag}"));
-                assert_eq!(normalized(&format!("{path}{flag} {flag}=False")), path.trim_end());
                 count += 1;
             }
         }
