@@ -13,21 +13,15 @@ mod apply;
 mod auth;
 pub mod backup;
 mod check;
-mod completeness;
 mod describe;
 mod engine;
 mod error;
-mod journal;
 mod lease;
 mod load;
-mod memtables;
-mod merger;
 mod mvcc;
 mod pinned;
-mod room;
 mod salvage;
 mod schema;
-mod snapshots;
 mod sort;
 mod state;
 mod state_dir;
@@ -41,15 +35,14 @@ pub use apply::{Applier, UnreadTxn};
 pub use auth::{Auth, AuthError, Caller, PermitError, ROOT};
 pub use check::{CheckReport, Finding};
 pub use describe::{Described, describe};
+pub use engine::{CutJournal, DiskCheck, DiskRoom};
 pub use error::{
     ApplyError, Compacted, Corrupt, DAMAGE_ADVICE, EventsError, FutureRevision, KeyNotFound, LeaseExists,
     LeaseNotFound, NoSpace, OpenError, RangeError, StoreFailure,
 };
-pub use journal::CutJournal;
 pub use lease::Lease;
 pub use load::LoadMeta;
 pub use mvcc::{Extent, HashKv, IsWanted, Revision, StoredRevision};
-pub use room::{DiskCheck, DiskRoom};
 pub use salvage::SalvagedStore;
 pub use stopped::StoppedStore;
 pub use store::{Options, Sizes, Store, WeakStore};

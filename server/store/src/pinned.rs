@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::StoreFailure;
-use crate::engine::Engine;
+use crate::engine::{Engine, Snapshot};
 use crate::mvcc::{Current, Generation, unwritten};
 use crate::schema::{cleaned, damaged};
-use crate::snapshots::Snapshot;
 use crate::state::State;
 
 /// A snapshot of the engine, and the state of the same batch.

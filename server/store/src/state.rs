@@ -9,11 +9,10 @@ use taffrail_proto::etcdserverpb::{AlarmMember, AlarmType};
 use taffrail_proto::membershippb::{Attributes, DowngradeInfoSetRequest};
 
 use crate::auth::Auth;
-use crate::engine::Engine;
+use crate::engine::{Engine, Snapshot};
 use crate::mvcc::KeyCounts;
 use crate::schema::state::{self, StateRow};
 use crate::schema::{alarm, attributes, auth, chunk, damaged, installed, membership};
-use crate::snapshots::Snapshot;
 use crate::{Position, StoreFailure};
 
 /// As in etcd, an empty store has revision 1, and the first change creates revision 2.

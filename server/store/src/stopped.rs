@@ -10,7 +10,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::journal::{is_journal, written_bytes};
+use crate::engine::journal::{is_journal, written_bytes};
 use crate::state_dir::StateDir;
 use crate::{Applied, Applier, CutJournal, Entry, OpenError, Options, Store, StoreFailure};
 

@@ -8,8 +8,7 @@ use arc_swap::ArcSwap;
 use fjall::{AbstractTree, OwnedWriteBatch, PersistMode};
 
 use crate::apply::Applier;
-use crate::completeness;
-use crate::engine::Engine;
+use crate::engine::{Engine, completeness};
 use crate::mvcc::{Generation, PagedStates, Revision};
 use crate::pinned::Pinned;
 use crate::schema::{cleaned, format, history, revision};

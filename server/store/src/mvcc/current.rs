@@ -8,9 +8,8 @@ use super::recent::RecentRecords;
 use super::sparse_rows::{Order, SparseRows};
 use super::{KeyCounts, KeyRange};
 use crate::StoreFailure;
-use crate::engine::Engine;
+use crate::engine::{Engine, Row, Snapshot};
 use crate::schema::record::Record;
-use crate::snapshots::{Row, Snapshot};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Current<'a> {

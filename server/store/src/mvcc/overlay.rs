@@ -6,7 +6,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::snapshots::{Row, Rows};
+use crate::engine::{Row, Rows};
 
 /// None removes the row.
 pub(crate) type Overlay = BTreeMap<Bytes, Option<Bytes>>;

@@ -11,11 +11,10 @@ use super::past_range::PastRange;
 use super::superseded::{Superseded, SupersededKey};
 use super::{Current, KeyRange, Revision};
 use crate::StoreFailure;
-use crate::engine::Engine;
+use crate::engine::{Engine, Snapshot};
 use crate::schema::log::{ChangeKind, LogRow};
 use crate::schema::record::Record;
 use crate::schema::{damaged, revision};
-use crate::snapshots::Snapshot;
 
 /// Counting by the log may read this many rows even if the range is short.
 const COUNT_ROWS_MIN: u64 = 256;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::Current;
 use super::empty_spans::{Bounds, ReadAt, first_key, next_key};
 use super::overlay::Merged;
-use crate::snapshots::{Row, Rows};
+use crate::engine::{Row, Rows};
 
 /// If finding the next key takes longer, the range before it is remembered. About a thousand deleted keys. Tests
 /// remember every range.

@@ -10,9 +10,8 @@ use bytes::Bytes;
 use super::generation::Generation;
 use super::{Current, KeyRange, Revision};
 use crate::StoreFailure;
-use crate::engine::Engine;
+use crate::engine::{Engine, Rows, Snapshot};
 use crate::schema::history;
-use crate::snapshots::{Rows, Snapshot};
 
 /// After skipping this many rows one by one, seeking the next key is cheaper.
 const STEPS_MAX: usize = 8;

@@ -9,9 +9,8 @@ use fjall::{OwnedWriteBatch, PersistMode};
 use super::Revision;
 use super::generation::{self, Generation, HistoryRow};
 use crate::StoreFailure;
-use crate::engine::Engine;
+use crate::engine::{Engine, Snapshot};
 use crate::schema::{complete, history, log, revision};
-use crate::snapshots::Snapshot;
 
 /// The next changes, in order.
 #[derive(Default)]

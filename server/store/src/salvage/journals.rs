@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::numbered;
 use crate::StoreFailure;
-use crate::journal::{split_batch, written_bytes};
+use crate::engine::journal::{split_batch, written_bytes};
 use crate::schema::revision;
 use crate::schema::state::{self, StateRow};
 

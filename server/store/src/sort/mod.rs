@@ -15,7 +15,7 @@ use std::collections::binary_heap::PeekMut;
 use bytes::Bytes;
 
 use crate::StoreFailure;
-use crate::snapshots::Row;
+use crate::engine::Row;
 use buffer::RowBuffer;
 use run::Run;
 

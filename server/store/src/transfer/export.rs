@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::chunk::{ChunkBuilder, StreamPosition};
 use super::part::{PARTS, StatePart};
-use crate::snapshots::Rows;
+use crate::engine::Rows;
 use crate::{StoreFailure, View};
 
 /// A chunk is sent when it reaches this size. A larger row gets a chunk of its own.

@@ -6,13 +6,13 @@ use fjall::PersistMode;
 use super::chunk::{StreamPosition, TransferChunk, VERSION};
 use super::part::StatePart;
 use crate::apply::Applier;
-use crate::engine::Engine;
+use crate::engine::{Engine, completeness};
 use crate::pinned::{Pinned, read_state};
 use crate::schema::{cleaned, damaged, format, installed};
 use crate::state::State;
 use crate::state_dir::{StateDir, sync_tree};
 use crate::store::Shared;
-use crate::{OpenError, Position, Store, StoreFailure, completeness};
+use crate::{OpenError, Position, Store, StoreFailure};
 
 /// This much data is collected before the engine ingests it as sorted tables, which costs a few fsyncs.
 const PIECE_BYTES: usize = 32 << 20;

@@ -3,9 +3,8 @@
 use fjall::Keyspace;
 
 use crate::StoreFailure;
-use crate::engine::Engine;
+use crate::engine::{Engine, Rows, Snapshot};
 use crate::schema::{cleaned, history, installed, revision};
-use crate::snapshots::{Rows, Snapshot};
 
 /// A keyspace in the stream. The numbers are part of the stream's format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use super::Writer;
+use crate::engine::Row;
 use crate::mvcc::overlay::Merged;
 use crate::schema::{lease, log, revision};
-use crate::snapshots::Row;
 use crate::{Lease, StoreFailure};
 
 impl Writer {

@@ -1,5 +1,12 @@
 //! The storage engine: one fjall database with four keyspaces.
 
+pub(crate) mod completeness;
+pub(crate) mod journal;
+mod memtables;
+mod merger;
+mod room;
+mod snapshots;
+
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,16 +17,19 @@ use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Contex
 use fjall::config::{FilterPolicy, PartitioningPolicy};
 use fjall::{AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 
-use crate::journal::{self, CutJournal};
-use crate::memtables::MemtableLimits;
-use crate::merger::{self, Merger};
+use self::memtables::MemtableLimits;
+use self::merger::Merger;
+use self::room::{MergeGate, WaitForRoom};
+use self::snapshots::OpenSnapshots;
 use crate::mvcc::{EmptySpans, RecentRecords};
-use crate::room::{DiskCheck, MergeGate, WaitForRoom};
 use crate::schema::{history, revision};
-use crate::snapshots::{OpenSnapshots, Snapshot};
 use crate::sort::Scratch;
 use crate::state_dir::StateDir;
 use crate::{OpenError, Options, StoreFailure};
+
+pub use journal::CutJournal;
+pub use room::{DiskCheck, DiskRoom};
+pub(crate) use snapshots::{Row, Rows, Snapshot};
 
 /// The engine reads the whole journal when it opens, so it must not grow far beyond the memtables.
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;

@@ -10,8 +10,8 @@ use std::time::Duration;
 use fjall::compaction::Leveled;
 use fjall::{AbstractTree, Database, Keyspace};
 
+use super::room::{MergeGate, RUNS_MAX};
 use crate::StoreFailure;
-use crate::room::{MergeGate, RUNS_MAX};
 
 /// Pause after no keyspace needed a merge. Few tables are written in this time.
 const PAUSE: Duration = Duration::from_secs(1);

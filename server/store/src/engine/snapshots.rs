@@ -184,7 +184,7 @@ mod tests {
     use taffrail_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 
     use super::*;
-    use crate::merger::worker_strategy;
+    use crate::engine::merger::worker_strategy;
     use crate::{Entry, Options, Position, Store};
 
     type Expected = BTreeMap<Vec<u8>, Vec<u8>>;

@@ -9,8 +9,8 @@ use std::thread;
 use fjall::{AbstractTree, Keyspace};
 use lsm_tree::Memtable;
 
-use crate::engine::{Engine, FLUSH_PAUSE};
-use crate::{StoreFailure, merger};
+use super::{Engine, FLUSH_PAUSE, merger};
+use crate::StoreFailure;
 
 /// At four sealed memtables, the engine blocks writes, and does not notice there if its worker has failed.
 const SEALED_MAX: usize = 3;
