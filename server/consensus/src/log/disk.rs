@@ -31,7 +31,10 @@ pub trait DiskFile: Send + Sync + 'static {
 
 /// Bytes written between two syncs while a file is filled with zeros. Large enough for throughput, small enough not to
 /// delay the fsyncs of the current segment.
-const FILL_BYTES: usize = 1 << 20;
+const FILL_SYNC_BYTES: u64 = 1 << 20;
+/// Size of each write of zeros. Linux makes page cache folios as large as the write that creates them, and later counts
+/// a whole folio in `/proc/PID/io` for each append to it.
+const FILL_WRITE_BYTES: usize = 16 << 10;
 
 /// A real folder. Only one process at a time can open it.
 pub struct RealDisk {
@@ -66,13 +69,13 @@ impl RealDisk {
     }
 
     fn fill(&self, file: &File, bytes: u64) -> io::Result<()> {
-        let zeroes = vec![0; FILL_BYTES];
+        let zeroes = vec![0; FILL_WRITE_BYTES];
         let mut filled = 0;
         while filled < bytes {
-            let step = (bytes - filled).min(FILL_BYTES as u64);
+            let step = (bytes - filled).min(FILL_WRITE_BYTES as u64);
             file.write_all_at(&zeroes[..step as usize], filled)?;
             filled += step;
-            if self.sync {
+            if self.sync && filled.is_multiple_of(FILL_SYNC_BYTES) {
                 file.sync_data()?;
             }
         }
