@@ -4,6 +4,7 @@
 //! etcd itself to check the tests. Members listen on free loopback ports and are killed when the test that started them
 //! ends. Tests wait for conditions, never for time.
 
+pub mod apiserver;
 pub mod calls;
 pub mod certificates;
 pub mod checker;

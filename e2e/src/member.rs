@@ -32,6 +32,9 @@ pub struct MemberBuilder {
 /// Killed when dropped. Dereferences to a [`Client`] of the member.
 pub struct Member {
     options: MemberBuilder,
+    name: String,
+    /// None if this is the only member.
+    initial_cluster: Option<String>,
     data_dir: PathBuf,
     client_port: u16,
     peer_port: u16,
@@ -121,6 +124,8 @@ impl MemberBuilder {
         };
         Member {
             data_dir: self.data_dir.clone().unwrap_or_else(|| folder.path().join("data")),
+            name: "m1".to_owned(),
+            initial_cluster: None,
             client_port,
             peer_port: ports::free(),
             metrics_port: self.metrics.then(ports::free),
@@ -139,6 +144,21 @@ impl Member {
     }
     pub fn builder() -> MemberBuilder {
         MemberBuilder::default()
+    }
+
+    /// Starts the founders of one cluster, and waits until all of them serve.
+    pub async fn start_cluster(builders: impl Iterator<Item = MemberBuilder>) -> Vec<Self> {
+        let mut members = Vec::from_iter(builders.map(MemberBuilder::build));
+        let mut peers = Vec::new();
+        for (number, member) in (1..).zip(&mut members) {
+            member.name = format!("m{number}");
+            peers.push(format!("{}={}", member.name, member.peer_url()));
+        }
+        for member in &mut members {
+            member.initial_cluster = Some(peers.join(","));
+        }
+        futures::future::join_all(members.iter_mut().map(Self::start)).await;
+        members
     }
 
     pub fn metrics_address(&self) -> Option<String> {
@@ -233,11 +253,12 @@ impl Member {
 
     /// Flags that say which member of which cluster this is. Restoring a snapshot needs them too.
     pub fn bootstrap_flags(&self) -> Vec<String> {
-        let peer = self.peer_url();
+        let (name, peer) = (&self.name, self.peer_url());
+        let cluster = self.initial_cluster.clone().unwrap_or_else(|| format!("{name}={peer}"));
         vec![
-            "--name=m1".to_owned(),
+            format!("--name={name}"),
             format!("--initial-advertise-peer-urls={peer}"),
-            format!("--initial-cluster=m1={peer}"),
+            format!("--initial-cluster={cluster}"),
             "--initial-cluster-token=e2e".to_owned(),
         ]
     }

@@ -36,6 +36,18 @@ pub fn peak_rss_mib(pid: u32) -> Result<f64> {
     memory_mib(pid, "VmHWM:")
 }
 
+/// Returns resident memory without mapped files, in MiB.
+pub fn anonymous_mib(pid: u32) -> Result<f64> {
+    memory_mib(pid, "RssAnon:")
+}
+
+/// Returns the bytes that the process has dirtied in the page cache or written directly.
+pub fn written_bytes(pid: u32) -> Result<f64> {
+    let io = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
+    let bytes = io.lines().find_map(|line| line.strip_prefix("write_bytes: "));
+    Ok(bytes.context("the I/O counters have write_bytes")?.parse()?)
+}
+
 fn memory_mib(pid: u32, field: &str) -> Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let value = status.lines().find_map(|line| line.strip_prefix(field));
@@ -49,15 +61,20 @@ pub fn disk_mib(dir: &Path) -> Result<f64> {
     Ok(blocks(dir)? as f64 * 512.0 / f64::from(1 << 20))
 }
 
-fn blocks(dir: &Path) -> Result<u64> {
+fn blocks(dir: &Path) -> std::io::Result<u64> {
     use std::os::unix::fs::MetadataExt;
     let mut sum = 0;
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
-        sum += if entry.file_type()?.is_dir() {
-            blocks(&entry.path())?
+        let found = if entry.file_type()?.is_dir() {
+            blocks(&entry.path())
         } else {
-            entry.metadata()?.blocks()
+            entry.metadata().map(|metadata| metadata.blocks())
+        };
+        sum += match found {
+            // A running member has deleted it meanwhile.
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => 0,
+            found => found?,
         };
     }
     Ok(sum)

@@ -1,13 +1,15 @@
 //! Sends requests to members that were built to count how often each part of their code runs. `release/member` gives
 //! these counts to the compiler, which then makes the code faster that runs most.
 //!
-//! Most requests are those of kube-apiserver. But there is every kind that must be fast, because the compiler makes code
-//! that never ran smaller instead.
+//! One load is the benchmark's imitation of kube-apiserver. The other has small values and every kind of request that
+//! must be fast, because the compiler optimises code that never ran for size.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use anyhow::Result;
 use clap::Parser;
+use taffrail_e2e::apiserver::{Datastore, List, Workload};
 use taffrail_e2e::certificates::{self, Authority};
 use taffrail_e2e::cluster::LocalCluster;
 use taffrail_e2e::random::Random;
@@ -19,7 +21,7 @@ use tokio::task::JoinSet;
 struct Args {
     /// The program of the members
     program: PathBuf,
-    /// How long a single member is under load, and then a cluster of three
+    /// How long a single member is under each load, and then a cluster of three
     #[arg(long, default_value_t = 30)]
     seconds: u64,
 }
@@ -33,6 +35,9 @@ const VALUE_BYTES: usize = 256;
 const PUTS_PER_TXN: u64 = 10;
 const PAGE_KEYS: i64 = 100;
 const LEASE: i64 = 7;
+/// The data grows with the duration: a short run stays short, and a full one flushes and merges tables.
+const PODS_PER_SECOND: u64 = 400;
+const PODS_MAX: u64 = 40_000;
 
 #[derive(Clone, Copy)]
 enum Kind {
@@ -59,7 +64,7 @@ const WEIGHTS: [(u64, Kind); 8] = [
 ];
 
 #[tokio::main]
-async fn main() {
+async fn main() -> Result<()> {
     let Args { program, seconds } = Args::parse();
     let time = Duration::from_secs(seconds);
     let (authority, files) = Authority::with_member_files();
@@ -77,6 +82,32 @@ async fn main() {
     for member in 0..3 {
         cluster.terminate(member).await;
     }
+
+    apiserver_load(&program, 1, time).await?;
+    apiserver_load(&program, 3, time).await
+}
+
+async fn apiserver_load(program: &Path, members: usize, time: Duration) -> Result<()> {
+    let mut datastore = Datastore::start(program, members, &[]).await;
+    let pods = (time.as_secs().max(1) * PODS_PER_SECOND).min(PODS_MAX);
+    let end = Instant::now() + time;
+    let mut workload = Workload::prepare(&datastore, 0, pods, false).await?;
+    // A steady rate makes small batches, and an unlimited one makes large batches.
+    for (turn, per_second) in [1500, 0].into_iter().cycle().enumerate() {
+        workload.run_round(pods / 2, per_second).await?;
+        for list in List::ALL {
+            workload.list(list, turn).await?;
+        }
+        if Instant::now() >= end {
+            break;
+        }
+    }
+    drop(workload);
+    // A member writes its counts when it exits.
+    for member in &mut datastore.members {
+        member.terminate().await;
+    }
+    Ok(())
 }
 
 async fn load(connect: impl Fn(usize) -> Client, time: Duration) {

@@ -46,6 +46,10 @@ fn cases(args: &Args) -> Vec<Case<'static>> {
     rows.filter(|case| args.wants(case.name)).collect()
 }
 
+pub fn is_wanted(args: &Args) -> bool {
+    !cases(args).is_empty()
+}
+
 /// The result of one run.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Figures {
@@ -76,10 +80,6 @@ impl Case<'_> {
 
 /// Runs every wanted case on the servers of one program and then on those of the other. All run the whole time.
 pub async fn compare(programs: &Programs, args: &Args, members: usize) -> Result<()> {
-    let cases = cases(args);
-    if cases.is_empty() {
-        return Ok(());
-    }
     let access = Access::new(args.access);
     let [upstream, taffrail] = &programs.servers;
     let servers = [
@@ -97,7 +97,7 @@ pub async fn compare(programs: &Programs, args: &Args, members: usize) -> Result
         store_keys(servers).await;
         servers.prepare(&access).await;
     }
-    for case in cases {
+    for case in cases(args) {
         compare_case(&case, &targets, &programs.benchmark, args)?;
     }
     print_memory("after these cases")

@@ -5,6 +5,8 @@
 pub enum Goal {
     AtLeast(f64),
     AtMost(f64),
+    /// The figure only helps to interpret others.
+    None,
 }
 
 /// For figures that only must not be worse than those of etcd.
@@ -13,6 +15,8 @@ pub const NOT_MORE: Goal = Goal::AtMost(1.0);
 impl Goal {
     fn assess(self, ratio: f64) -> (String, &'static str) {
         let (text, is_reached, is_worse) = match self {
+            _ if ratio.is_nan() => return (String::new(), "not measured"),
+            Goal::None => return (String::new(), ""),
             Goal::AtLeast(least) => (format!("at least {least:.2}"), ratio >= least, ratio < 1.0),
             Goal::AtMost(most) => (format!("at most {most:.2}"), ratio <= most, ratio > 1.0),
         };
@@ -42,6 +46,7 @@ pub fn print_row(case: &str, figure: &str, goal: Goal, [upstream, taffrail]: [f6
 /// Keeps three digits, because the figures are not more precise.
 fn round(value: f64) -> String {
     match value {
+        value if value.is_nan() => "-".to_owned(),
         value if value >= 100.0 => format!("{value:.0}"),
         value if value >= 10.0 => format!("{value:.1}"),
         value => format!("{value:.2}"),
