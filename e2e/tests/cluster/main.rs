@@ -2,6 +2,7 @@
 
 mod adding_members;
 mod alarms;
+mod apiserver_workload;
 mod checked_load;
 mod every_member;
 mod failover;
