@@ -153,7 +153,10 @@ async fn join_or_bootstrap(config: &Config, dialer: &Arc<dyn Dialer>) -> Result<
 async fn defragment_at_start(member: &Member, threshold_bytes: u64) {
     let sizes = member.status().sizes;
     if sizes.total_bytes.saturating_sub(sizes.in_use_bytes) >= threshold_bytes {
-        return member.defragment().await;
+        if let Err(error) = member.defragment().await {
+            tracing::warn!(%error, "starting without defragmentation");
+        }
+        return;
     }
     tracing::info!(
         "current-db-size-bytes" = sizes.total_bytes,

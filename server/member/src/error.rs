@@ -179,3 +179,12 @@ pub enum BackupStreamError {
     #[error("backup: {0}")]
     Store(String),
 }
+
+/// Why `Defragment` has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum DefragmentError {
+    #[error("cannot finish defragmenting: no space left on device; enlarge the volume, or delete keys and compact")]
+    DiskFull,
+    #[error("cannot defragment: {0}")]
+    Store(StoreFailure),
+}

@@ -5,7 +5,8 @@
 //! write that was acknowledged before the read began. A watcher receives every event of its range once, in order, one
 //! whole revision at a time.
 //!
-//! This crate owns the clock: lease expiry, scheduled compaction and request timeouts. The crates below have no clock.
+//! This crate decides when leases expire, compactions are due and requests time out. Applying an entry does not depend
+//! on the time.
 
 mod apply_listener;
 mod auth;
@@ -51,8 +52,8 @@ pub use config::{
 };
 pub use entry::id_of;
 pub use error::{
-    AuthChangeError, AuthenticateError, BackupStreamError, DowngradeError, LeaseError, MemberError, ReadError, Timeout,
-    WriteError,
+    AuthChangeError, AuthenticateError, BackupStreamError, DefragmentError, DowngradeError, LeaseError, MemberError,
+    ReadError, Timeout, WriteError,
 };
 pub use ids::{cluster_id, member_id};
 pub use lease::LeaseTtl;

@@ -5,8 +5,8 @@
 //! Invariants: the same entries produce the same answers, events and logical content on every member. Data and the
 //! [`Position`] it reaches become visible and durable together.
 //!
-//! This crate uses no clock, randomness, network or async code. The proposer decides whatever depends on them and puts
-//! the result into the entry.
+//! No result depends on a clock, on randomness or on the network: the proposer decides whatever does, and puts it into
+//! the entry. Time only steers caches, merges and backpressure. The crate has no async code.
 
 mod applied;
 mod apply;

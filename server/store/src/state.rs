@@ -128,7 +128,12 @@ fn rows(snapshot: &Snapshot, keyspace: &Keyspace, prefix: &[u8]) -> Result<Vec<(
 fn read_counts(engine: &Engine, snapshot: &Snapshot) -> Result<KeyCounts, StoreFailure> {
     let chunks = rows(snapshot, &engine.system, &chunk::PREFIX)?
         .into_iter()
-        .map(|(key, value)| Ok((key.slice_ref(chunk::parse_key(&key)?), chunk::parse_value(&value)?)))
+        .map(|(key, value)| {
+            Ok((
+                Bytes::copy_from_slice(chunk::parse_key(&key)?),
+                chunk::parse_value(&value)?,
+            ))
+        })
         .collect::<Result<Vec<_>, StoreFailure>>()?;
     KeyCounts::from_rows(chunks).ok_or_else(|| damaged("chunks", "the first one is missing"))
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use arc_swap::ArcSwap;
-use fjall::{AbstractTree, OwnedWriteBatch, PersistMode};
+use fjall::{OwnedWriteBatch, PersistMode};
 
 use crate::apply::Applier;
 use crate::engine::{Engine, completeness};
@@ -113,6 +113,7 @@ impl Shared {
 
     /// Makes the last commit visible. Only the applier commits, so the snapshot matches the state.
     pub(crate) fn publish(&self, engine: &Arc<Engine>, state: State, generation: Arc<Generation>) -> Arc<Pinned> {
+        engine.merger.set_live_bytes(state.row.current_bytes);
         let floor_moved = self.newest.load().state.row.floor != state.row.floor;
         if floor_moved {
             self.pages.forget_below(state.row.floor);
@@ -139,6 +140,26 @@ impl Shared {
         let mut engines = self.engines.lock().unwrap_or_else(PoisonError::into_inner);
         engines.retain(|engine| Arc::strong_count(engine) > 1 && !Arc::ptr_eq(engine, &newest));
         engines.push(newest);
+    }
+
+    /// Measures each cache, and describes the first that exceeds its bound.
+    pub(crate) fn check_bounds(&self) -> Result<(), String> {
+        let Pinned { engine, generation, .. } = &*self.newest();
+        let recent = engine.recent().usage();
+        let caches = [
+            ("bytes of recent records", recent),
+            ("bytes of empty ranges", engine.empty_spans.usage()),
+            ("recently added keys", engine.empty_spans.added_usage()),
+            (
+                "bytes of unwritten history",
+                (generation.bytes(), engine.unwritten_history_bytes),
+            ),
+            ("states pinned for pages", self.pages.usage()),
+        ];
+        let exceeded = caches.into_iter().find(|(_, (used, max))| used > max);
+        exceeded.map_or(Ok(()), |(what, (used, max))| {
+            Err(format!("{used} {what} exceed the bound of {max}"))
+        })
     }
 
     pub(crate) fn page_at(&self, revision: i64) -> Option<Arc<Pinned>> {
@@ -232,16 +253,18 @@ impl Store {
         Ok(floor_bytes.saturating_sub(before))
     }
 
-    /// Deletes files that [`Store::clean`] could not delete because the newest state at that time still used them. Call
-    /// it after another entry has been applied; otherwise the engine deletes them at its next flush. It fails
-    /// harmlessly if the disk has no space for the small table that this writes.
-    pub fn delete_dropped(&self) -> Result<(), StoreFailure> {
-        let engine = &self.shared.newest().engine;
-        engine.flush_if_room(&engine.system)
+    /// Frees the disk space of overwritten and deleted values while entries are applied. Blocks. Fails harmlessly, with
+    /// [`StoreFailure::is_no_space`], if the disk is too full for that or stays full.
+    pub fn reclaim(&self) -> Result<(), StoreFailure> {
+        let pinned = self.shared.newest();
+        let (engine, live_bytes) = (pinned.engine.clone(), pinned.state.row.current_bytes);
+        // It would keep the replaced tables on disk.
+        drop(pinned);
+        engine.reclaim(live_bytes)
     }
 
     /// Releases older states that are pinned only for clients which read page by page, if no page was requested since
-    /// the last call. The store has no clock, so the caller must do this at intervals.
+    /// the last call. The caller must do this at intervals.
     pub fn release_unused_pages(&self) {
         self.shared.pages.release_unused();
     }
@@ -279,7 +302,9 @@ impl Store {
     /// Call this at least once a second, and more often if the result says so. The caller must refuse all growth while
     /// the disk is full.
     pub fn check_disk(&self) -> Result<DiskCheck, StoreFailure> {
-        self.shared.newest().engine.check_disk()
+        let Pinned { engine, state, .. } = &*self.shared.newest();
+        engine.merger.set_live_bytes(state.row.current_bytes);
+        engine.check_disk()
     }
 
     /// Returns a handle that does not keep the store open.
@@ -307,7 +332,7 @@ impl Store {
         for (what, keyspace) in keyspaces {
             progress(what);
             engine.flush(keyspace)?;
-            engine.check_room(keyspace.tree.disk_space())?;
+            engine.check_room(keyspace.disk_space())?;
             engine.merger.merge_all(keyspace)?;
         }
         Ok(engine.database.persist(PersistMode::SyncAll)?)
@@ -361,8 +386,7 @@ fn drop_below(engine: &Engine, floor: i64) -> Result<(), StoreFailure> {
 }
 
 fn drop_log_below(engine: &Engine, floor: i64) -> Result<(), StoreFailure> {
-    let dropped = engine.log.tree.drop_range(..revision::first_of(floor));
-    Ok(dropped.map_err(fjall::Error::from)?)
+    engine.merger.drop_before(&engine.log, &revision::first_of(floor))
 }
 
 #[cfg(test)]

@@ -278,6 +278,11 @@ impl View {
         })
     }
 
+    /// Fails if a cache of the store exceeds its bound. For tests, because it visits each entry.
+    pub fn check_bounds(&self) -> Result<(), String> {
+        self.shared.check_bounds()
+    }
+
     pub(crate) fn pinned(&self) -> &Pinned {
         &self.pinned
     }

@@ -119,6 +119,7 @@ async fn run_member(spec: &MemberSpec, environment: &Environment) -> Result<Exit
     let exit = tokio::select! {
         () = serve => Exit::Stopped,
         cause = member.failed() => return Ok(Exit::Failed(cause)),
+        cause = exceeded_bound(&member, spec.node.election_timeout) => panic!("{cause}"),
         _ = node.removed() => Exit::Removed,
         () = stop.notified() => Exit::Stopped,
     };
@@ -128,6 +129,16 @@ async fn run_member(spec: &MemberSpec, environment: &Environment) -> Result<Exit
     member.shutdown().await;
     peers.abort();
     Ok(exit)
+}
+
+/// Returns once a cache of the store is larger than it may be.
+async fn exceeded_bound(member: &Member, interval: Duration) -> String {
+    loop {
+        tokio::time::sleep(interval).await;
+        if let Err(cause) = member.view().check_bounds() {
+            return cause;
+        }
+    }
 }
 
 async fn follow_leadership(member: Member, leading_term: Arc<AtomicU64>, leaders: Arc<AtomicU64>) {
@@ -156,8 +167,19 @@ async fn start(spec: &MemberSpec, process: ProcessId, network: &Network) -> Resu
         host: spec.host,
         process,
     };
-    let (dir, options) = (spec.dir.join("store"), spec.store.clone());
+    let (dir, options) = (spec.dir.join("store"), with_other_memory(&spec.store));
     Member::open(member_config(spec), dir, options, config, Arc::new(dialer)).await
+}
+
+/// Changes the memory limit at every second start, on average.
+fn with_other_memory(options: &Options) -> Options {
+    let halves = [1, 2, 2, 8][machine::random() as usize % 4];
+    Options {
+        cache_bytes: options.cache_bytes * halves / 2,
+        memtable_bytes: options.memtable_bytes * halves / 2,
+        recent_records_bytes: options.recent_records_bytes * halves / 2,
+        ..options.clone()
+    }
 }
 
 /// Serves connections until the listener closes.

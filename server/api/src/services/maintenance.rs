@@ -43,7 +43,10 @@ impl Maintenance for Api {
     async fn defragment(&self, request: Request<pb::DefragmentRequest>) -> GrpcResult<pb::DefragmentResponse> {
         self.require_admin(&self.credentials(&request)).await?;
         let _told = self.0.config.stop_on_defrag.then(|| self.0.defragmenting.begin());
-        self.member().defragment().await;
+        self.member()
+            .defragment()
+            .await
+            .map_err(|error| Status::unknown(error.to_string()))?;
         Ok(Response::new(pb::DefragmentResponse { header: None }))
     }
 

@@ -5,7 +5,6 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use taffrail_proto::etcdserverpb::AlarmRequest;
 use taffrail_store::DiskRoom;
 use tokio::time::Instant;
 
@@ -55,23 +54,5 @@ impl Member {
         let maintenance = &self.0.maintenance;
         *maintenance.disk_room.borrow() == DiskRoom::Full
             || maintenance.alarmed_for_disk.load(Relaxed) && self.has_space_alarm()
-    }
-
-    /// Deletes files that the store has dropped. They are kept as long as the current state can read them, and only a
-    /// new entry creates the next state. While the alarm is active there may be no other entry, so this proposes one
-    /// that only queries the alarms.
-    pub(super) async fn delete_dropped_files(&self) {
-        if let Err(error) = self.alarm(&self.internal_caller(), AlarmRequest::default()).await {
-            return tracing::warn!(%error, "cannot delete the files of compacted revisions before the next write");
-        }
-        let store = self.0.store.clone();
-        match tokio::task::spawn_blocking(move || store.delete_dropped()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(failure)) if failure.is_no_space() => {
-                tracing::warn!(%failure, "cannot delete files of compacted revisions, the disk is full");
-            }
-            Ok(Err(failure)) => self.0.maintenance.fail(failure),
-            Err(lost) => self.0.maintenance.fail(lost),
-        }
     }
 }

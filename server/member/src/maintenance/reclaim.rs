@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use taffrail_store::DiskRoom;
+use taffrail_store::StoreFailure;
 
-use crate::Member;
 use crate::metrics::InProgress;
+use crate::{DefragmentError, Member};
 
 /// Pause between two attempts on a full disk.
 const FULL_DISK_PAUSE: Duration = Duration::from_secs(5);
@@ -44,9 +44,6 @@ impl Member {
                 metrics.last_compaction_s.set(unix_time_s());
                 let took = format!("{:?}", started.elapsed());
                 tracing::info!(compact_revision, reclaimed_bytes, took, "finished scheduled compaction");
-                if *maintenance.disk_room.borrow() != DiskRoom::Enough {
-                    self.delete_dropped_files().await;
-                }
             }
             Ok(Ok(_)) => {}
             // No data is lost, and an administrator may be compacting right now to free space.
@@ -56,8 +53,6 @@ impl Member {
                     %failure,
                     "the disk is too full to reclaim all space of compacted revisions, will retry"
                 );
-                // Whole files may have been dropped before the failure.
-                self.delete_dropped_files().await;
                 return false;
             }
             Ok(Err(failure)) => maintenance.fail(failure),
@@ -66,12 +61,28 @@ impl Member {
         true
     }
 
-    /// Implements `Defragment`. Space is reclaimed continuously, so this only waits until the current reclaim is done.
-    pub async fn defragment(&self) {
+    /// Implements `Defragment`: frees the space of compacted history and of overwritten and deleted values, while requests
+    /// continue.
+    pub async fn defragment(&self) -> Result<(), DefragmentError> {
         let (_under_way, started) = (InProgress::new(&self.metrics().defragmenting), Instant::now());
-        self.reclaim().await;
+        let is_cleaned = self.reclaim().await;
+        let store = self.0.store.clone();
+        let merged = tokio::task::spawn_blocking(move || store.reclaim()).await;
+        match merged.unwrap_or_else(|lost| Err(StoreFailure::Io(lost.into()))) {
+            Ok(()) => {}
+            Err(failure) if failure.is_no_space() => return Err(DefragmentError::DiskFull),
+            Err(failure) => {
+                self.0.maintenance.fail(&failure);
+                return Err(DefragmentError::Store(failure));
+            }
+        }
+        // The merges may have freed the space that was missing.
+        if !is_cleaned && !self.reclaim().await {
+            return Err(DefragmentError::DiskFull);
+        }
         self.metrics().defrag_times.observe(started.elapsed().as_secs_f64());
         tracing::info!("finished defragmenting directory");
+        Ok(())
     }
 }
 

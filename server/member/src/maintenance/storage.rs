@@ -1,4 +1,4 @@
-//! Timed tasks for the store, which has no clock: detects that the storage engine has stopped, and releases old states.
+//! Timed tasks for the store: detects that the storage engine has stopped, and releases old states.
 
 use std::sync::{Arc, Weak};
 use std::thread;

@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
-use fjall::AbstractTree;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::{CheckReport, Finding};
+use crate::engine::for_each_table;
 use crate::pinned::Pinned;
 use crate::{StoreFailure, View};
 
@@ -22,18 +22,19 @@ pub(super) fn check(pinned: &Pinned, _: &View, report: &mut CheckReport) -> Resu
         ("system", &engine.system),
     ];
     for (name, keyspace) in keyspaces {
-        for table in keyspace.tree.current_version().iter_tables() {
+        for_each_table(keyspace, |path, recorded| {
             report.tables += 1;
-            report.table_bytes += fs::metadata(&**table.path)?.len();
-            if checksum(&table.path)? != table.checksum().into_u128() {
+            report.table_bytes += fs::metadata(path)?.len();
+            if checksum(path)? != recorded {
                 report.add(Finding {
                     keyspace: name,
                     key: None,
-                    file: Some(fs::canonicalize(&**table.path)?),
+                    file: Some(fs::canonicalize(path)?),
                     why: "the table's checksum is wrong".to_owned(),
                 });
             }
-        }
+            Ok(())
+        })?;
     }
     Ok(())
 }

@@ -47,7 +47,7 @@ pub(crate) fn cut(engine: &Path) -> io::Result<Option<CutJournal>> {
 }
 
 /// Returns the journal with the highest number.
-fn newest(engine: &Path) -> io::Result<Option<PathBuf>> {
+pub(super) fn newest(engine: &Path) -> io::Result<Option<PathBuf>> {
     let mut newest = None;
     for entry in fs::read_dir(engine)? {
         let path = entry?.path();

@@ -97,7 +97,8 @@ impl Engine {
             return Ok(());
         }
         let written_bytes = bytes.saturating_sub(limits.checked_bytes.swap(bytes, Ordering::Relaxed));
-        if let Some(pause) = merger::write_pause(self.unmerged_runs(), written_bytes) {
+        self.writeback.written(written_bytes);
+        if let Some(pause) = merger::write_pause(self.merger.lag(), written_bytes) {
             thread::sleep(pause);
         }
         for (keyspace, bytes_max) in &limits.keyspaces {
@@ -111,6 +112,7 @@ impl Engine {
                 thread::sleep(FLUSH_PAUSE);
             }
             keyspace.rotate_memtable()?;
+            self.merger.wake();
         }
         Ok(())
     }

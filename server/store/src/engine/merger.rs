@@ -3,16 +3,26 @@
 //! The engine's own workers could do this. But while one of them merges, another one asks without pause whether it has
 //! finished, which takes a whole CPU. So the engine has one worker, which writes memtables to tables.
 
-use std::sync::{Arc, Mutex, PoisonError, TryLockError};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use fjall::compaction::Leveled;
 use fjall::{AbstractTree, Database, Keyspace};
 
-use super::room::{MergeGate, RUNS_MAX};
+use super::merge_plan::{Budget, Goal, Merge, Plan};
+use super::room::{MergeGate, RUNS_MAX, is_aborted_merge};
+use super::snapshots::OpenSnapshots;
+use super::{CURRENT, SYSTEM, levels};
 use crate::StoreFailure;
 
+/// After a merge was aborted, only merges that fit for certain are started for so long.
+const CAUTION: Duration = Duration::from_secs(60);
+/// Ends a defragmentation even if writes keep adding tables. It is twice the most slices of a run.
+const RECLAIM_MERGES_MAX: usize = 256;
+/// Fresh tables of this size do not slow writes down. It is about one memtable.
+const UNPACED_BYTES_MIN: u64 = 32 << 20;
+const UNKNOWN: u64 = u64::MAX;
 /// Pause after no keyspace needed a merge. Few tables are written in this time.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -28,63 +38,90 @@ pub(crate) fn write_pause(runs: usize, written_bytes: u64) -> Option<Duration> {
     Some(Duration::from_secs_f64(seconds).min(WRITE_PAUSE_MAX))
 }
 
-/// For the engine's own worker. No keyspace reaches these limits, so it only moves tables to other levels.
-pub(crate) fn worker_strategy() -> Arc<Leveled> {
-    Arc::new(
-        Leveled::default()
-            .with_l0_threshold(u8::MAX)
-            .with_table_target_size(1 << 40),
-    )
-}
-
 struct Tables {
     keyspace: Keyspace,
-    /// Locked while the tables are being merged.
-    merging: Mutex<()>,
+    /// Locked while tables are being merged or dropped. Contains when a merge was last aborted.
+    merging: Mutex<Option<Instant>>,
+    /// While a merge runs, the size of fresh tables above which writes are slowed down.
+    unpaced_bytes: AtomicU64,
+}
+
+struct Shared {
+    tables: Vec<Tables>,
+    snapshots: Arc<OpenSnapshots>,
+    gate: Arc<MergeGate>,
+    /// Of `current`. Unknown as long as the engine may still be loaded with whole tables.
+    live_bytes: AtomicU64,
+    database: Database,
 }
 
 /// Stops merging when it is dropped. This must happen before the engine's database is opened again.
 pub(crate) struct Merger {
     pub(crate) gate: Arc<MergeGate>,
-    tables: Arc<[Tables]>,
-    failure: Arc<Mutex<Option<fjall::Error>>>,
+    shared: Arc<Shared>,
+    failure: Arc<Mutex<Option<StoreFailure>>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Merger {
-    pub(crate) fn start(database: &Database, keyspaces: &[&Keyspace], gate: Arc<MergeGate>) -> std::io::Result<Self> {
-        let with_lock = |keyspace: &&Keyspace| Tables {
+    pub(super) fn start(
+        database: &Database,
+        keyspaces: &[&Keyspace],
+        snapshots: Arc<OpenSnapshots>,
+        gate: Arc<MergeGate>,
+    ) -> std::io::Result<Self> {
+        let tables = keyspaces.iter().map(|keyspace| Tables {
             keyspace: (*keyspace).clone(),
             merging: Mutex::default(),
-        };
-        let tables: Arc<[Tables]> = keyspaces.iter().map(with_lock).collect();
+            unpaced_bytes: AtomicU64::new(UNKNOWN),
+        });
+        let shared = Arc::new(Shared {
+            tables: tables.collect(),
+            snapshots,
+            gate: gate.clone(),
+            live_bytes: AtomicU64::new(UNKNOWN),
+            database: database.clone(),
+        });
         let failure = Arc::new(Mutex::new(None));
-        let snapshots = database.supervisor.snapshot_tracker.clone();
-        let (merged, stopped, failed) = (tables.clone(), gate.clone(), failure.clone());
+        let (merged, failed) = (shared.clone(), failure.clone());
         let merge = move || {
-            let strategy = Arc::new(Leveled::default());
-            while stopped.check_open().is_ok() {
-                let mut idle = true;
-                for tables in merged.iter() {
-                    match tables.merge(strategy.clone(), snapshots.get_seqno_safe_to_gc()) {
-                        Ok(changed) => idle &= !changed,
-                        Err(why) => {
-                            *failed.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
-                            return;
-                        }
-                    }
-                }
-                if idle {
-                    thread::park_timeout(PAUSE);
-                }
-            }
+            let why = merged.run().err();
+            *failed.lock().unwrap_or_else(PoisonError::into_inner) = why;
         };
         Ok(Self {
             gate,
-            tables,
+            shared,
             failure,
             thread: Some(thread::Builder::new().name("merge".into()).spawn(merge)?),
         })
+    }
+
+    /// Sets the logical size of `current`. After the first call, the engine must be written to in batches only.
+    pub(crate) fn set_live_bytes(&self, bytes: u64) {
+        self.shared.live_bytes.store(bytes, Relaxed);
+    }
+
+    /// Looks for a due merge now instead of after the pause.
+    pub(super) fn wake(&self) {
+        if let Some(thread) = &self.thread {
+            thread.thread().unpark();
+        }
+    }
+
+    /// Returns how far merges lag behind, in sorted runs. Fresh tables can only be merged all at once, so those that
+    /// outgrow their share of the disk count as more than [`RUNS_MAX`].
+    pub(super) fn lag(&self) -> usize {
+        let lags = self.shared.tables.iter().map(|tables| {
+            let version = tables.keyspace.tree.current_version();
+            let by_size = version.l0().size() * RUNS_MAX as u64 / tables.unpaced_bytes.load(Relaxed);
+            version.l0().run_count().max(by_size as usize)
+        });
+        lags.max().unwrap_or(0)
+    }
+
+    /// Frees the memtables and deletes the tables that no state needs.
+    pub(super) fn release_replaced(&self) -> Result<(), StoreFailure> {
+        self.shared.release_replaced()
     }
 
     /// Fails if merging has failed, so tables accumulate.
@@ -93,14 +130,48 @@ impl Merger {
             return Ok(());
         }
         let why = self.failure.lock().unwrap_or_else(PoisonError::into_inner).take();
-        Err(why.map_or(StoreFailure::Stopped, StoreFailure::from))
+        Err(why.unwrap_or(StoreFailure::Stopped))
     }
 
-    /// Merges all tables of a keyspace into one sorted run. Other keyspaces are still merged meanwhile.
+    /// Merges all tables of a keyspace into one sorted run. Flushes may have to wait for it, so a running member does this
+    /// only for a small keyspace.
     pub(crate) fn merge_all(&self, keyspace: &Keyspace) -> Result<(), StoreFailure> {
-        let tables = self.tables.iter().find(|tables| tables.keyspace.id() == keyspace.id());
-        let _lock = tables.map(|tables| tables.merging.lock().unwrap_or_else(PoisonError::into_inner));
-        Ok(keyspace.major_compact()?)
+        let _lock = self.tables(keyspace).lock();
+        self.shared.merge_and_release(keyspace, || keyspace.major_compact())
+    }
+
+    /// Frees overwritten and deleted rows while writes continue, in steps if space is short. Returns false if a step
+    /// did not fit.
+    pub(super) fn reclaim(&self, keyspace: &Keyspace) -> Result<bool, StoreFailure> {
+        let (tables, mut goal) = (self.tables(keyspace), Goal::EmptyAll);
+        let mut aborted = tables.lock();
+        *aborted = None;
+        for _ in 0..RECLAIM_MERGES_MAX {
+            match self.shared.step(tables, &mut aborted, goal)? {
+                Plan::Done | Plan::Merge(Merge::Direct { .. }) => break,
+                Plan::Merge(Merge::Collapse { .. }) if goal == Goal::EmptyStaged => break,
+                Plan::Merge(Merge::Stage { .. }) => goal = Goal::EmptyStaged,
+                Plan::Merge(_) => {}
+                Plan::NoRoom => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Drops the tables that contain only keys before `end`.
+    pub(crate) fn drop_before(&self, keyspace: &Keyspace, end: &[u8]) -> Result<(), StoreFailure> {
+        let _lock = self.tables(keyspace).lock();
+        keyspace.tree.drop_range(..end).map_err(fjall::Error::from)?;
+        self.release_replaced()
+    }
+
+    fn tables(&self, keyspace: &Keyspace) -> &Tables {
+        let found = self
+            .shared
+            .tables
+            .iter()
+            .find(|tables| tables.keyspace.id() == keyspace.id());
+        found.expect("the merger is started with all keyspaces of its engine")
     }
 }
 
@@ -115,16 +186,99 @@ impl Drop for Merger {
 }
 
 impl Tables {
-    /// Merges some tables if there are too many in a level. Returns whether it did.
-    fn merge(&self, strategy: Arc<Leveled>, oldest_read: u64) -> Result<bool, fjall::Error> {
-        let _lock = match self.merging.try_lock() {
-            Err(TryLockError::WouldBlock) => return Ok(false),
-            lock => lock,
+    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.merging.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is(&self, name: &str) -> bool {
+        &**self.keyspace.name() == name
+    }
+}
+
+impl Shared {
+    fn run(&self) -> Result<(), StoreFailure> {
+        while self.gate.check_open().is_ok() {
+            let (mut merged, mut waits) = (false, false);
+            for tables in &self.tables {
+                let mut aborted = match tables.merging.try_lock() {
+                    Ok(lock) => lock,
+                    Err(TryLockError::Poisoned(lock)) => lock.into_inner(),
+                    Err(TryLockError::WouldBlock) => continue,
+                };
+                match self.step(tables, &mut aborted, Goal::Upkeep)? {
+                    Plan::Done => {}
+                    Plan::Merge(_) => merged = true,
+                    Plan::NoRoom => waits = true,
+                }
+            }
+            self.gate.waits.store(waits, Relaxed);
+            if !merged {
+                thread::park_timeout(PAUSE);
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs at most one merge, and returns what happened.
+    fn step(&self, tables: &Tables, aborted: &mut Option<Instant>, goal: Goal) -> Result<Plan, StoreFailure> {
+        let keyspace = &tables.keyspace;
+        let tiers = levels::tiers(keyspace);
+        let budget = Budget {
+            room_bytes: self.gate.disk()?.merge_room_bytes(self.database.write_buffer_size()),
+            live_bytes: self.live_bytes().filter(|_| tables.is(CURRENT)),
+            is_cautious: aborted.is_some_and(|at| at.elapsed() < CAUTION),
         };
-        let tree = &self.keyspace.tree;
-        let before = tree.next_table_id();
-        tree.compact(strategy, oldest_read)?;
-        Ok(tree.next_table_id() != before)
+        let plan = tiers.plan(budget, goal);
+        let Plan::Merge(merge) = plan else { return Ok(plan) };
+        let unpaced_bytes = UNPACED_BYTES_MIN.max(2 * tiers.fresh_bytes_max(budget));
+        tables.unpaced_bytes.store(unpaced_bytes, Relaxed);
+        let oldest_read = self.database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+        let changed = self.merge_and_release(keyspace, || Ok(levels::merge(keyspace, &tiers, merge, oldest_read)?));
+        tables.unpaced_bytes.store(UNKNOWN, Relaxed);
+        match changed {
+            Ok(changed) => Ok(if changed { plan } else { Plan::Done }),
+            Err(StoreFailure::Engine(why)) if is_aborted_merge(&why) => {
+                *aborted = Some(Instant::now());
+                Ok(Plan::NoRoom)
+            }
+            Err(why) => Err(why),
+        }
+    }
+
+    /// Runs a merge. Then deletes its input, or its output if it was aborted. The caller holds the keyspace's lock.
+    fn merge_and_release<T>(
+        &self,
+        keyspace: &Keyspace,
+        merge: impl FnOnce() -> fjall::Result<T>,
+    ) -> Result<T, StoreFailure> {
+        self.gate
+            .memtable_bytes
+            .store(self.database.write_buffer_size(), Relaxed);
+        let first_id = keyspace.tree.next_table_id();
+        let merged = merge();
+        match &merged {
+            Ok(_) => self.release_replaced()?,
+            // After other errors, the manifest on disk may already list the output.
+            Err(why) if is_aborted_merge(why) && self.live_bytes().is_some() => {
+                levels::delete_unfinished(keyspace, first_id)?
+            }
+            Err(_) => {}
+        }
+        Ok(merged?)
+    }
+
+    fn release_replaced(&self) -> Result<(), StoreFailure> {
+        if self.live_bytes().is_some()
+            && let Some(system) = self.tables.iter().find(|tables| tables.is(SYSTEM))
+        {
+            self.snapshots.renew_newest(&self.database, &system.keyspace)?;
+        }
+        let keyspaces = Vec::from_iter(self.tables.iter().map(|tables| &tables.keyspace));
+        self.snapshots.detach_old(&keyspaces)
+    }
+
+    fn live_bytes(&self) -> Option<u64> {
+        Some(self.live_bytes.load(Relaxed)).filter(|bytes| *bytes != UNKNOWN)
     }
 }
 
@@ -138,7 +292,7 @@ mod tests {
     fn only_the_merger_merges_tables() {
         let dir = tempfile::tempdir().unwrap();
         let database = Database::builder(&dir).worker_threads(1).open().unwrap();
-        let options = || KeyspaceCreateOptions::default().compaction_strategy(worker_strategy());
+        let options = || KeyspaceCreateOptions::default().compaction_strategy(levels::worker_strategy());
         let rows = database.keyspace("rows", options).unwrap();
         for value in 0..8 {
             rows.insert("key", [value]).unwrap();
@@ -146,7 +300,7 @@ mod tests {
         }
         assert_eq!(rows.tree.table_count(), 8);
 
-        let merger = Merger::start(&database, &[&rows], MergeGate::new(dir.path()).unwrap()).unwrap();
+        let merger = Merger::start(&database, &[&rows], Arc::default(), MergeGate::new(dir.path()).unwrap()).unwrap();
         while rows.tree.table_count() > 4 {
             merger.check_alive().unwrap();
             thread::yield_now();

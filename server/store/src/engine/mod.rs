@@ -1,11 +1,22 @@
 //! The storage engine: one fjall database with four keyspaces.
+//!
+//! Only this module uses hidden APIs of fjall and lsm-tree. Before upgrading either, follow the checklist in
+//! `docs/internals/storage.md`.
 
 pub(crate) mod completeness;
+mod filter;
 pub(crate) mod journal;
+mod keyspaces;
+mod levels;
+pub(crate) mod manifests;
 mod memtables;
+mod merge_plan;
 mod merger;
 mod room;
 mod snapshots;
+#[cfg(test)]
+mod tests;
+mod writeback;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -13,16 +24,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
-use fjall::config::{FilterPolicy, PartitioningPolicy};
-use fjall::{AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::{AbstractTree, CompressionType, Database, Keyspace, PersistMode};
 
 use self::memtables::MemtableLimits;
 use self::merger::Merger;
-use self::room::{MergeGate, WaitForRoom};
+use self::room::MergeGate;
 use self::snapshots::OpenSnapshots;
+use self::writeback::Writeback;
 use crate::mvcc::{EmptySpans, RecentRecords};
-use crate::schema::{history, revision};
 use crate::sort::Scratch;
 use crate::state_dir::StateDir;
 use crate::{OpenError, Options, StoreFailure};
@@ -33,7 +42,6 @@ pub(crate) use snapshots::{Row, Rows, Snapshot};
 
 /// The engine reads the whole journal when it opens, so it must not grow far beyond the memtables.
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;
-const SMALL_MEMTABLE_BYTES: u64 = 8 << 20;
 /// Writes memtables to tables. Merging is left to the [`Merger`].
 const WORKER_THREADS: usize = 1;
 /// Pause between checks whether a memtable has been written to a table.
@@ -41,6 +49,7 @@ pub(crate) const FLUSH_PAUSE: Duration = Duration::from_millis(5);
 const CURRENT: &str = "current";
 const HISTORY: &str = "history";
 const LOG: &str = "log";
+const SYSTEM: &str = "system";
 
 pub(crate) struct Engine {
     /// Dropped before the database.
@@ -52,7 +61,8 @@ pub(crate) struct Engine {
     pub(crate) system: Keyspace,
     pub(crate) memtables: MemtableLimits,
     recent: Mutex<RecentRecords>,
-    snapshots: OpenSnapshots,
+    snapshots: Arc<OpenSnapshots>,
+    writeback: Writeback,
     pub(crate) scratch: Scratch,
     pub(crate) empty_spans: EmptySpans,
     /// Limit for rows of `history` that are not written yet.
@@ -96,34 +106,14 @@ impl Engine {
         state_dir: StateDir,
         options: &Options,
     ) -> Result<Self, fjall::Error> {
-        let memtable = |bytes: u64| {
-            move || {
-                let options = KeyspaceCreateOptions::default().compaction_strategy(merger::worker_strategy());
-                // Below the first level, indexes and filters are read through the cache. Undivided, each miss would
-                // read up to a megabyte.
-                let divided = || PartitioningPolicy::new([false, true]);
-                options
-                    .max_memtable_size(bytes)
-                    .index_block_partitioning_policy(divided())
-                    .filter_block_partitioning_policy(divided())
-            }
-        };
-        // Rows of these two are only looked up where they are known to exist, so a filter would be useless.
-        let unfiltered = |bytes| move || memtable(bytes)().filter_policy(FilterPolicy::disabled());
-        let current = database.keyspace(CURRENT, memtable(options.memtable_bytes))?;
-        // Rows of `log` are written in order, so its tables do not overlap, and small ones cost little.
-        let small_bytes = SMALL_MEMTABLE_BYTES.min(options.memtable_bytes);
-        let log = database.keyspace(LOG, unfiltered(small_bytes))?;
-        let history = database.keyspace(HISTORY, unfiltered(small_bytes))?;
-        let system = database.keyspace("system", memtable(small_bytes))?;
-        let memtables = MemtableLimits::new(&[
-            (&current, options.memtable_bytes),
-            (&log, small_bytes),
-            (&history, small_bytes),
-            (&system, small_bytes),
-        ]);
+        let open = |name| database.keyspace(name, || keyspaces::create_options(name, options));
+        let (current, log, history, system) = (open(CURRENT)?, open(LOG)?, open(HISTORY)?, open(SYSTEM)?);
+        let all = [&current, &log, &history, &system];
+        let limits = all.map(|keyspace| (keyspace, keyspaces::memtable_bytes(keyspace.name(), options)));
+        let memtables = MemtableLimits::new(&limits);
+        let snapshots = Arc::new(OpenSnapshots::default());
         Ok(Self {
-            merger: Merger::start(&database, &[&current, &log, &history, &system], gate)?,
+            merger: Merger::start(&database, &all, snapshots.clone(), gate)?,
             database,
             current,
             log,
@@ -131,7 +121,8 @@ impl Engine {
             system,
             memtables,
             recent: Mutex::new(RecentRecords::new(options.recent_records_bytes)),
-            snapshots: OpenSnapshots::default(),
+            snapshots,
+            writeback: Writeback::start(state_dir.path().join("engine"))?,
             scratch: Scratch::open(&state_dir.path(), options.sort_bytes)?,
             empty_spans: EmptySpans::default(),
             unwritten_history_bytes: options.unwritten_history_bytes,
@@ -177,7 +168,7 @@ impl Engine {
     /// Frees memory and disk space of states that nobody reads any more, and returns the size of all memtables that are
     /// still in memory. Blocks while a table is being registered.
     pub(crate) fn forget_unread_versions(&self) -> Result<u64, StoreFailure> {
-        self.snapshots.detach_old(&self.keyspaces())?;
+        self.merger.release_replaced()?;
         Ok(self.memtables.bytes_in_memory())
     }
 
@@ -208,22 +199,26 @@ impl Engine {
             .check_spare_room(self.memtables.total_bytes_max(), bytes)?)
     }
 
-    /// Like [`Engine::flush`], but fails with `StorageFull` before the engine's workers run out of space.
-    pub(crate) fn flush_if_room(&self, keyspace: &Keyspace) -> Result<(), StoreFailure> {
-        self.merger
-            .gate
-            .disk()?
-            .check_room(keyspace.tree.active_memtable().size())?;
-        self.flush(keyspace)
+    /// Frees the overwritten and deleted values of `current`, whose live rows have this logical size. Fails with
+    /// `StorageFull` if the disk stays full, or is too full to free most of them.
+    pub(crate) fn reclaim(&self, live_bytes: u64) -> Result<(), StoreFailure> {
+        self.merger.set_live_bytes(live_bytes);
+        self.check_room(0)?;
+        self.flush(&self.current)?;
+        let is_reclaimed =
+            self.merger.reclaim(&self.current)? || self.current.disk_space() <= live_bytes + live_bytes / 4;
+        if !is_reclaimed || self.check_disk()?.room == DiskRoom::Full {
+            return Err(std::io::Error::from(std::io::ErrorKind::StorageFull).into());
+        }
+        Ok(())
     }
 
-    /// Call this often: merging uses the size of the tables as of the last call.
+    /// Call this often: running merges leave space for the memtables as of the last call.
     pub(crate) fn check_disk(&self) -> Result<DiskCheck, StoreFailure> {
-        let gate = &self.merger.gate;
-        gate.tables_bytes
-            .store(self.current.tree.disk_space(), Ordering::Relaxed);
-        let memtable_bytes = self.database.write_buffer_size();
-        Ok(gate.disk()?.check(memtable_bytes, gate.waits(), self.unmerged_runs()))
+        let (gate, memtable_bytes) = (&self.merger.gate, self.database.write_buffer_size());
+        gate.memtable_bytes.store(memtable_bytes, Ordering::Relaxed);
+        let merging_waits = gate.waits.load(Ordering::Relaxed);
+        Ok(gate.disk()?.check(memtable_bytes, merging_waits, self.unmerged_runs()))
     }
 
     /// Returns how many sorted runs wait to be merged in the keyspace that has the most.
@@ -255,12 +250,24 @@ impl Engine {
     }
 }
 
+/// Visits each table file of a keyspace with its recorded checksum. The files are not deleted meanwhile.
+pub(crate) fn for_each_table(
+    keyspace: &Keyspace,
+    mut visit: impl FnMut(&Path, u128) -> Result<(), StoreFailure>,
+) -> Result<(), StoreFailure> {
+    let version = keyspace.tree.current_version();
+    version
+        .iter_tables()
+        .try_for_each(|table| visit(&table.path, table.checksum().into_u128()))
+}
+
 fn open_database(
     path: &Path,
     options: &Options,
     droppable: &Arc<AtomicI64>,
     gate: &Arc<MergeGate>,
 ) -> Result<Database, fjall::Error> {
+    keyspaces::update_stored(path, options)?;
     Database::builder(path)
         .cache_size(options.cache_bytes)
         .max_journaling_size(JOURNAL_BYTES_MAX)
@@ -269,7 +276,7 @@ fn open_database(
         .journal_compression(CompressionType::None)
         .max_cached_files(Some(options.open_tables_max))
         .worker_threads(WORKER_THREADS)
-        .with_compaction_filter_factories(filters(droppable.clone(), gate.clone()))
+        .with_compaction_filter_factories(filter::filters(droppable.clone(), gate.clone()))
         .open()
 }
 
@@ -278,104 +285,12 @@ fn open_error(dir: &Path, why: fjall::Error) -> OpenError {
     match why {
         fjall::Error::Locked => OpenError::InUse { dir },
         fjall::Error::Io(why) if why.kind() != std::io::ErrorKind::NotFound => OpenError::Failure(why.into()),
+        fjall::Error::Storage(fjall::LsmError::Io(why)) if why.kind() == std::io::ErrorKind::StorageFull => {
+            OpenError::Failure(why.into())
+        }
         why => OpenError::Damaged {
             dir,
             why: why.to_string(),
         },
-    }
-}
-
-type Filters = Arc<dyn Fn(&str) -> Option<Arc<dyn Factory>> + Send + Sync>;
-
-fn filters(droppable: Arc<AtomicI64>, gate: Arc<MergeGate>) -> Filters {
-    Arc::new(move |keyspace| match keyspace {
-        CURRENT => Some(Arc::new(WaitForRoom(gate.clone()))),
-        HISTORY => Some(Arc::new(DropSuperseded {
-            droppable: droppable.clone(),
-            gate: gate.clone(),
-            is_droppable: |key, floor| matches!(history::split_key(key), Ok((_, at)) if at.main <= floor),
-        })),
-        // Merged only on request. Usually whole tables are deleted instead.
-        LOG => Some(Arc::new(DropSuperseded {
-            droppable: droppable.clone(),
-            gate: gate.clone(),
-            is_droppable: |key, floor| matches!(revision::parse(key), Ok(at) if at.main < floor),
-        })),
-        _ => None,
-    })
-}
-
-type IsDroppable = fn(&[u8], i64) -> bool;
-
-/// Drops rows that no read at or above the floor needs.
-struct DropSuperseded {
-    droppable: Arc<AtomicI64>,
-    gate: Arc<MergeGate>,
-    is_droppable: IsDroppable,
-}
-
-impl Factory for DropSuperseded {
-    fn name(&self) -> &str {
-        "superseded"
-    }
-
-    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(DropSupersededBelow {
-            floor: self.droppable.load(Ordering::Acquire),
-            gate: self.gate.clone(),
-            is_droppable: self.is_droppable,
-        })
-    }
-}
-
-struct DropSupersededBelow {
-    floor: i64,
-    gate: Arc<MergeGate>,
-    is_droppable: IsDroppable,
-}
-
-impl CompactionFilter for DropSupersededBelow {
-    /// Every row is written only once, so it can be removed without a tombstone.
-    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
-        self.gate.check_open()?;
-        Ok(match (self.is_droppable)(item.key(), self.floor) {
-            true => Verdict::Destroy,
-            false => Verdict::Keep,
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-
-    use taffrail_proto::etcdserverpb::{PutRequest, RangeRequest};
-
-    use super::*;
-    use crate::schema::record::Record;
-    use crate::{Entry, Position, Store};
-
-    #[test]
-    fn a_compressed_journal_of_an_earlier_version_is_read() {
-        let dir = tempfile::tempdir().unwrap();
-        let value: Vec<u8> = (0..100_000u32).flat_map(|number| (number / 7).to_be_bytes()).collect();
-        let request = PutRequest::new("k", value.clone());
-        let (store, mut applier) = Store::open(dir.path(), &Options::default()).unwrap();
-        let entry = Entry::request(Position { term: 1, index: 1 }, request);
-        applier.apply(&[entry]).unwrap();
-        drop((store, applier));
-        // Write the same row as earlier versions of the store did.
-        let database = Database::builder(dir.path().join("engine")).open().unwrap();
-        let current = database.keyspace("current", KeyspaceCreateOptions::default).unwrap();
-        let row = current.get("k").unwrap().unwrap();
-        assert_eq!(Record::parse(row.clone().into()).unwrap().value(), value);
-        let before = journal::written_bytes(&std::fs::read(dir.path().join("engine/0.jnl")).unwrap());
-        assert!(before > value.len(), "it is not compressed");
-        current.insert("k", row).unwrap();
-        drop((current, database));
-        let after = journal::written_bytes(&std::fs::read(dir.path().join("engine/0.jnl")).unwrap());
-        assert!(after - before < value.len() / 2, "it is compressed");
-        let (store, _applier) = Store::open(dir.path(), &Options::default()).unwrap();
-        let request = RangeRequest::new("k", "");
-        assert_eq!(store.view().range(&request).unwrap().kvs[0].value, value);
     }
 }

@@ -1,29 +1,21 @@
 //! Free disk space. The engine stops for good if it cannot write a table. So growth has to end before the disk is full,
-//! and merging tables, which needs the most space, has to wait.
+//! and a merge that runs out of space has to be aborted.
 
 use std::fs::File;
 use std::io;
-use std::panic::RefUnwindSafe;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::thread;
 use std::time::Duration;
-
-use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
 
 /// Kept free in addition to the memtables: for small tables, and for what is written until the next check. Less on a
 /// small disk.
 const RESERVE_BYTES_MAX: u64 = 48 << 20;
 const RESERVE_SHARE: u64 = 8;
-/// Merging leaves this much additional space for writes. Less on a small disk, or if all tables together are smaller.
+/// Temporary files leave this much additional space for merges.
 const MERGE_RESERVE_BYTES_MAX: u64 = 128 << 20;
-const MERGE_RESERVE_SHARE: u64 = 4;
 /// Space that the raft log needs from the start. On the smallest volumes, nothing is left that could be kept free.
 const LOG_BYTES: u64 = 64 << 20;
-/// Merging checks the disk again after this many bytes.
-const MERGE_CHECK_BYTES: usize = 1 << 20;
-const MERGE_PAUSE: Duration = Duration::from_millis(100);
 /// Sorted runs that may wait to be merged. With more, writes are slowed down. The engine stops them at 30.
 pub(crate) const RUNS_MAX: usize = 16;
 
@@ -81,9 +73,17 @@ impl DiskSpace {
         self.check_room(2 * (memtable_bytes + self.reserve_bytes()) + MERGE_RESERVE_BYTES_MAX + bytes)
     }
 
-    fn has_room_to_merge(self, tables_bytes: u64) -> bool {
-        let reserve_bytes = MERGE_RESERVE_BYTES_MAX.min(self.beside_log_bytes() / MERGE_RESERVE_SHARE);
-        self.free_bytes >= reserve_bytes.min(tables_bytes) + self.merge_margin_bytes()
+    /// Returns how much a merge may write. It stays clear of [`DiskRoom::Low`] if it can. On a fuller disk it may use a
+    /// part of the reserve, because only merges free overwritten and deleted values.
+    pub(super) fn merge_room_bytes(self, memtable_bytes: u64) -> u64 {
+        let spare_bytes = self
+            .free_bytes
+            .saturating_sub(2 * (memtable_bytes + self.reserve_bytes()));
+        spare_bytes.max(
+            self.free_bytes
+                .saturating_sub(memtable_bytes + self.merge_margin_bytes())
+                / 2,
+        )
     }
 
     /// `runs` is the number of sorted runs in the keyspace that has the most.
@@ -103,54 +103,55 @@ impl DiskSpace {
     }
 }
 
-type ReadDisk = Box<dyn Fn() -> io::Result<DiskSpace> + Send + Sync + RefUnwindSafe>;
+#[derive(Debug, thiserror::Error)]
+#[error("not enough free disk space to merge tables")]
+struct MergeAborted;
 
-/// Delays merges until there is space for the new tables in addition to the old ones.
+/// Returns whether [`MergeGate::check_room`] has ended a merge.
+pub(super) fn is_aborted_merge(why: &fjall::Error) -> bool {
+    matches!(why, fjall::Error::Storage(fjall::LsmError::Io(why)) if why.get_ref().is_some_and(|cause| cause.is::<MergeAborted>()))
+}
+
+/// Tells running merges whether they may continue.
 pub(crate) struct MergeGate {
-    read_disk: ReadDisk,
-    /// Size of all tables that may be merged.
-    pub(crate) tables_bytes: AtomicU64,
-    waits: AtomicBool,
+    /// Kept open, because the folder of a state from another member is renamed once it is complete.
+    dir: File,
+    /// Size of the memtables, for which merges must leave space.
+    pub(super) memtable_bytes: AtomicU64,
+    /// A merge is due, but does not fit.
+    pub(super) waits: AtomicBool,
     closed: AtomicBool,
     #[cfg(test)]
     pub(crate) seems_full: AtomicBool,
+    #[cfg(test)]
+    pub(super) volume: std::sync::Mutex<Option<super::tests::Volume>>,
 }
 
 impl MergeGate {
     /// Checks the disk of this folder.
     pub(crate) fn new(dir: &Path) -> io::Result<Arc<Self>> {
-        // Kept open, because the folder of a state from another member is renamed once it is complete.
-        let dir = File::open(dir)?;
-        Ok(Self::with(Box::new(move || {
-            let disk = rustix::fs::fstatvfs(&dir)?;
-            Ok(DiskSpace {
-                free_bytes: disk.f_bavail * disk.f_frsize,
-                total_bytes: disk.f_blocks * disk.f_frsize,
-            })
-        })))
-    }
-
-    fn with(read_disk: ReadDisk) -> Arc<Self> {
-        Arc::new(Self {
-            read_disk,
-            tables_bytes: AtomicU64::new(0),
+        Ok(Arc::new(Self {
+            dir: File::open(dir)?,
+            memtable_bytes: AtomicU64::new(0),
             waits: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             #[cfg(test)]
             seems_full: AtomicBool::new(false),
-        })
+            #[cfg(test)]
+            volume: std::sync::Mutex::default(),
+        }))
     }
 
     pub(crate) fn disk(&self) -> io::Result<DiskSpace> {
         #[cfg(test)]
-        if self.seems_full.load(Relaxed) {
-            return Ok(tests::disk(1_000, 0));
+        if let Some(disk) = tests::pretended_disk(self) {
+            return Ok(disk);
         }
-        (self.read_disk)()
-    }
-
-    pub(crate) fn waits(&self) -> bool {
-        self.waits.load(Relaxed)
+        let disk = rustix::fs::fstatvfs(&self.dir)?;
+        Ok(DiskSpace {
+            free_bytes: disk.f_bavail * disk.f_frsize,
+            total_bytes: disk.f_blocks * disk.f_frsize,
+        })
     }
 
     /// Ends all merges soon.
@@ -159,54 +160,16 @@ impl MergeGate {
     }
 
     pub(crate) fn check_open(&self) -> io::Result<()> {
-        match self.closed.load(Relaxed) {
-            true => Err(io::ErrorKind::Interrupted.into()),
-            false => Ok(()),
+        if self.closed.load(Relaxed) {
+            return Err(io::ErrorKind::Interrupted.into());
         }
-    }
-
-    fn wait_for_room(&self) -> io::Result<()> {
-        self.check_open()?;
-        while !self.disk()?.has_room_to_merge(self.tables_bytes.load(Relaxed)) {
-            self.check_open()?;
-            self.waits.store(true, Relaxed);
-            thread::sleep(MERGE_PAUSE);
-        }
-        self.waits.store(false, Relaxed);
         Ok(())
     }
-}
 
-/// A compaction filter that keeps all rows. The engine calls it for every row that it merges, without holding a lock,
-/// so it can block here until there is space.
-pub(crate) struct WaitForRoom(pub(crate) Arc<MergeGate>);
-
-impl Factory for WaitForRoom {
-    fn name(&self) -> &str {
-        "wait for room"
-    }
-
-    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(WaitingMerge {
-            gate: self.0.clone(),
-            unchecked_bytes: MERGE_CHECK_BYTES,
-        })
-    }
-}
-
-struct WaitingMerge {
-    gate: Arc<MergeGate>,
-    unchecked_bytes: usize,
-}
-
-impl CompactionFilter for WaitingMerge {
-    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
-        self.unchecked_bytes += item.key().len() + item.value()?.len();
-        if self.unchecked_bytes >= MERGE_CHECK_BYTES {
-            self.unchecked_bytes = 0;
-            self.gate.wait_for_room()?;
-        }
-        Ok(Verdict::Keep)
+    /// Fails if a merge cannot write so much more. It must not wait, because it holds space itself.
+    pub(super) fn check_room(&self, bytes: u64) -> io::Result<()> {
+        let room = self.disk()?.check_room(self.memtable_bytes.load(Relaxed) + bytes);
+        room.map_err(|why| io::Error::new(why.kind(), MergeAborted))
     }
 }
 
@@ -216,7 +179,17 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    pub(super) fn disk(total_mib: u64, free_mib: u64) -> DiskSpace {
+    pub(super) fn pretended_disk(gate: &MergeGate) -> Option<DiskSpace> {
+        if gate.seems_full.load(Relaxed) {
+            return Some(disk(1_000, 0));
+        }
+        gate.volume.lock().expect("no panic").as_ref().map(|volume| DiskSpace {
+            free_bytes: volume.free_bytes(),
+            total_bytes: volume.bytes,
+        })
+    }
+
+    fn disk(total_mib: u64, free_mib: u64) -> DiskSpace {
         DiskSpace {
             free_bytes: free_mib * MIB,
             total_bytes: total_mib * MIB,
@@ -251,7 +224,7 @@ mod tests {
         let small = disk(55, 3);
         assert_eq!(small.check(MIB, false, 0).room, DiskRoom::Enough);
         assert_eq!(small.check(4 * MIB, false, 0).room, DiskRoom::Full);
-        assert!(small.has_room_to_merge(2 * MIB));
+        assert_eq!(small.merge_room_bytes(0), 3 * MIB);
     }
 
     #[test]
@@ -263,27 +236,8 @@ mod tests {
     }
 
     #[test]
-    fn merging_waits_for_room() {
-        let free_mib = Arc::new(AtomicU64::new(100));
-        let free = free_mib.clone();
-        let gate = MergeGate::with(Box::new(move || Ok(disk(1_000, free.load(Relaxed)))));
-        gate.tables_bytes.store(500 * MIB, Relaxed);
-        thread::scope(|scope| {
-            let merging = scope.spawn(|| gate.wait_for_room());
-            while !gate.waits() {
-                thread::yield_now();
-            }
-            assert!(!merging.is_finished());
-            free_mib.store(200, Relaxed);
-            merging.join().unwrap().unwrap();
-        });
-        assert!(!gate.waits());
-    }
-
-    #[test]
-    fn merging_does_not_keep_a_store_open() {
-        let gate = MergeGate::with(Box::new(|| Ok(disk(1_000, 0))));
-        gate.close();
-        assert_eq!(gate.wait_for_room().unwrap_err().kind(), io::ErrorKind::Interrupted);
+    fn merges_use_the_reserve_only_if_space_is_short() {
+        let room_mib = |free_mib| disk(10_000, free_mib).merge_room_bytes(40 * MIB) / MIB;
+        assert_eq!([1_176, 176, 86, 56].map(room_mib), [1_000, 60, 15, 0]);
     }
 }

@@ -9,10 +9,11 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Weak};
 
 use bytes::Bytes;
-use fjall::{AbstractTree, Database, Keyspace};
+use fjall::{AbstractTree, Database, Keyspace, PersistMode};
 use lsm_tree::{Guard, InternalValue, IterGuardImpl, Tree};
 
 use crate::StoreFailure;
+use crate::schema::state;
 
 pub(crate) type Row = Result<(Bytes, Bytes), StoreFailure>;
 
@@ -33,13 +34,12 @@ type ReadVersion = Box<dyn Fn(KeyBounds<'_>) -> Rows + Send + Sync>;
 type Versions = Vec<(u64, ReadVersion)>;
 
 enum Source {
-    Engine { _keeps_versions: fjall::Snapshot },
+    Engine(fjall::Snapshot),
     Detached(Arc<Versions>),
 }
 
 /// An open snapshot.
 pub(crate) struct Snapshot {
-    seqno: u64,
     source: Arc<RwLock<Source>>,
 }
 
@@ -56,12 +56,39 @@ impl OpenSnapshots {
         let mut in_engine = lock(&self.in_engine);
         let snapshot = database.snapshot();
         let seqno = snapshot.seqno();
-        let source = Arc::new(RwLock::new(Source::Engine {
-            _keeps_versions: snapshot,
-        }));
+        let source = Arc::new(RwLock::new(Source::Engine(snapshot)));
         in_engine.retain(|(_, source)| source.strong_count() > 0);
         in_engine.push((seqno, Arc::downgrade(&source)));
-        Snapshot { seqno, source }
+        Snapshot { source }
+    }
+
+    /// Lets the newest snapshot read the newest tables, if no entry was applied since it was opened. Otherwise the input
+    /// of a merge would stay on disk until the next write, and a full disk allows none.
+    pub(super) fn renew_newest(&self, database: &Database, system: &Keyspace) -> Result<(), StoreFailure> {
+        // Keeps the snapshot from being detached meanwhile.
+        let _detached = lock(&self.detached);
+        let Some((seqno, source)) = lock(&self.in_engine).last().cloned() else {
+            return Ok(());
+        };
+        let renewed = database.snapshot();
+        let Some(source) = source.upgrade().filter(|_| renewed.seqno() > seqno) else {
+            return Ok(());
+        };
+        // Waits for a batch that is being committed, of which `renewed` might see a part.
+        database.persist(PersistMode::Buffer)?;
+        let applied = system.tree.get_internal_entry(&state::KEY, u64::MAX).map_err(failure)?;
+        if applied.is_some_and(|row| row.key.seqno >= seqno) {
+            return Ok(());
+        }
+        // A reader may be waiting for the disk, and others must not queue behind it. The next call tries again.
+        if let Some(newest) = lock(&self.in_engine).last_mut()
+            && newest.1.as_ptr() == Arc::as_ptr(&source)
+            && let Ok(mut source) = source.try_write()
+        {
+            newest.0 = renewed.seqno();
+            *source = Source::Engine(renewed);
+        }
+        Ok(())
     }
 
     /// Detaches all snapshots except the newest one from the engine. Then frees the memtables and deletes the replaced
@@ -104,8 +131,12 @@ impl Snapshot {
     pub(crate) fn get(&self, keyspace: &Keyspace, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, StoreFailure> {
         let key = key.as_ref();
         let source = self.source();
-        if matches!(*source, Source::Engine { .. }) {
-            return Ok(keyspace.tree.get(key, self.seqno).map_err(failure)?.map(Bytes::from));
+        if let Source::Engine(snapshot) = &*source {
+            return Ok(keyspace
+                .tree
+                .get(key, snapshot.seqno())
+                .map_err(failure)?
+                .map(Bytes::from));
         }
         drop(source);
         // Slower, because it does not use filters.
@@ -115,7 +146,7 @@ impl Snapshot {
 
     pub(crate) fn range<K: AsRef<[u8]>>(&self, keyspace: &Keyspace, range: impl RangeBounds<K>) -> Rows {
         match &*self.source() {
-            Source::Engine { .. } => Rows::Engine(keyspace.tree.range(range, self.seqno, None)),
+            Source::Engine(snapshot) => Rows::Engine(keyspace.tree.range(range, snapshot.seqno(), None)),
             Source::Detached(versions) => match versions.iter().find(|(id, _)| *id == keyspace.id()) {
                 Some((_, read)) => read((range.start_bound().map(K::as_ref), range.end_bound().map(K::as_ref))),
                 None => unreachable!("a snapshot is detached with all keyspaces of its engine"),
@@ -184,7 +215,7 @@ mod tests {
     use taffrail_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 
     use super::*;
-    use crate::engine::merger::worker_strategy;
+    use crate::engine::levels::worker_strategy;
     use crate::{Entry, Options, Position, Store};
 
     type Expected = BTreeMap<Vec<u8>, Vec<u8>>;

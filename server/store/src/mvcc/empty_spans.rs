@@ -11,7 +11,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-const SPANS_MAX: usize = 1024;
+/// About a thousand ranges between keys of Kubernetes.
+const SPANS_BYTES_MAX: usize = 256 << 10;
+/// Size of a range besides its two keys.
+const SPAN_OVERHEAD_BYTES: usize = 128;
 /// A read skips at most this many ranges, because each costs a search in the engine.
 const SKIPPED_MAX: usize = 64;
 /// A range is remembered only if no key was added to it since the read began. So many added keys are known.
@@ -30,8 +33,9 @@ pub(crate) struct EmptySpans {
 
 #[derive(Default)]
 struct Spans {
-    /// Ranges by their first key. They do not overlap.
+    /// Ranges by their first key. They do not overlap. Changed through [`Spans::insert`] and [`Spans::remove`].
     by_start: BTreeMap<Bytes, EmptySpan>,
+    bytes: usize,
     /// The start of each key that was added last, with its revision.
     added: VecDeque<(i64, [u8; ADDED_BYTES])>,
     /// All keys that were added after this revision are in the list.
@@ -46,6 +50,14 @@ struct EmptySpan {
     end: Option<Bytes>,
     /// The first revision at which the range is empty. It still is.
     since: i64,
+    /// Whether a key that was added later has set the start, and the end.
+    is_cut: (bool, bool),
+}
+
+impl EmptySpan {
+    fn bytes(&self, start: &[u8]) -> usize {
+        start.len() + self.end.as_ref().map_or(0, Bytes::len) + SPAN_OVERHEAD_BYTES
+    }
 }
 
 /// Which state is read.
@@ -103,20 +115,22 @@ impl EmptySpans {
             ReadAt::Revision(revision) if spans.may_have_added(&start, end.as_ref(), revision) => return,
             ReadAt::Revision(revision) => revision,
         };
-        let mut span = EmptySpan { end, since };
+        let mut span = EmptySpan {
+            end,
+            since,
+            is_cut: (false, false),
+        };
         // Joins it with all ranges that it touches.
         while let Some((other_start, other)) = spans.touching(&start, span.end.as_ref()) {
-            spans.by_start.remove(&other_start);
+            spans.remove(&other_start);
             start = start.min(other_start);
             span = EmptySpan {
                 end: other.end.zip(span.end).map(|(one, other)| one.max(other)),
                 since: other.since.max(span.since),
+                ..span
             };
         }
-        if spans.by_start.len() >= SPANS_MAX {
-            spans.by_start.pop_first();
-        }
-        spans.by_start.insert(start, span);
+        spans.insert(start, span);
         self.exist.store(true, Ordering::Release);
     }
 
@@ -134,14 +148,15 @@ impl EmptySpans {
         if span.end.as_ref().is_some_and(|end| end <= key) {
             return;
         }
-        spans.by_start.remove(&start);
+        spans.remove(&start);
         let next = next_key(key);
         if span.end.as_ref().is_none_or(|end| *end > next) {
-            spans.by_start.insert(next, span.clone());
+            let is_cut = (true, span.is_cut.1);
+            spans.insert(next, EmptySpan { is_cut, ..span.clone() });
         }
         if start < *key {
-            let end = Some(key.clone());
-            spans.by_start.insert(start, EmptySpan { end, ..span });
+            let (end, is_cut) = (Some(key.clone()), (span.is_cut.0, true));
+            spans.insert(start, EmptySpan { end, is_cut, ..span });
         }
     }
 
@@ -153,14 +168,26 @@ impl EmptySpans {
             return;
         }
         let next = next_key(key);
-        let right = spans.by_start.remove(&next);
+        let right = spans.remove(&next);
         let left = spans.before(key).filter(|(_, span)| span.end.as_ref() == Some(key));
         if left.is_none() && right.is_none() {
             return;
         }
-        let start = left.map_or_else(|| key.clone(), |(start, _)| start);
-        let end = right.map_or(Some(next), |span| span.end);
-        spans.by_start.insert(start, EmptySpan { end, since: revision });
+        let (start, is_start_cut) = left.map_or_else(|| (key.clone(), true), |(start, span)| (start, span.is_cut.0));
+        let (end, is_end_cut) = right.map_or((Some(next), true), |span| (span.end, span.is_cut.1));
+        let (since, is_cut) = (revision, (is_start_cut, is_end_cut));
+        spans.insert(start, EmptySpan { end, since, is_cut });
+    }
+
+    /// Returns the measured size of the ranges in bytes, and its bound.
+    pub(crate) fn usage(&self) -> (usize, usize) {
+        let bytes = self.lock().by_start.iter().map(|(start, span)| span.bytes(start)).sum();
+        (bytes, SPANS_BYTES_MAX)
+    }
+
+    /// Returns the number of added keys that are remembered, and its bound.
+    pub(crate) fn added_usage(&self) -> (usize, usize) {
+        (self.lock().added.len(), ADDED_MAX)
     }
 
     fn lock(&self) -> MutexGuard<'_, Spans> {
@@ -169,12 +196,34 @@ impl EmptySpans {
             // A panic may have left a wrong range.
             let mut spans = PoisonError::into_inner(poisoned);
             spans.by_start.clear();
+            spans.bytes = 0;
             spans
         })
     }
 }
 
 impl Spans {
+    /// Adds or replaces a range, and enforces the bound. Forgetting a range is safe. Those between two added keys go
+    /// first, because they rarely hide many markers.
+    fn insert(&mut self, start: Bytes, span: EmptySpan) {
+        self.remove(&start);
+        self.bytes += span.bytes(&start);
+        self.by_start.insert(start, span);
+        while self.bytes > SPANS_BYTES_MAX {
+            let between_added = self.by_start.iter().find(|(_, span)| span.is_cut == (true, true));
+            let Some((start, _)) = between_added.or(self.by_start.first_key_value()) else {
+                break;
+            };
+            self.remove(&start.clone());
+        }
+    }
+
+    fn remove(&mut self, start: &[u8]) -> Option<EmptySpan> {
+        let span = self.by_start.remove(start)?;
+        self.bytes -= span.bytes(start);
+        Some(span)
+    }
+
     /// Returns the last range that starts at the key or before it.
     fn before(&self, key: &Bytes) -> Option<(Bytes, EmptySpan)> {
         let (start, span) = self.by_start.range(..=key.clone()).next_back()?;
@@ -291,6 +340,20 @@ mod tests {
                     }
                 }
             }
+        }
+    }
+
+    #[test]
+    fn refilling_an_empty_range_stays_within_the_bound_and_keeps_its_head() {
+        for (step, repeats) in [(1, 1), (7_919, 1), (1, 500)] {
+            let spans = EmptySpans::default();
+            spans.remember(&[], None, ReadAt::Newest);
+            let key = |number: i64| Bytes::from((number * step % 5_000).to_be_bytes().repeat(repeats));
+            (0..5_000).for_each(|number| spans.key_added(&key(number), number));
+            let (bytes, bytes_max) = spans.usage();
+            assert!(bytes <= bytes_max && bytes == spans.lock().bytes, "{bytes}");
+            let parts = spans.parts((Bound::Unbounded, Bound::Unbounded), ReadAt::Newest);
+            assert_eq!(parts[0].0, Bound::Included(key(0)));
         }
     }
 

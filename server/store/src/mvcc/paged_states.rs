@@ -57,6 +57,11 @@ impl PagedStates {
         self.with(VecDeque::pop_front).is_some()
     }
 
+    /// Returns the number of states, and its bound.
+    pub(crate) fn usage(&self) -> (usize, usize) {
+        (self.with(|pages| pages.len()), PINNED_MAX)
+    }
+
     pub(crate) fn clear(&self) {
         self.with(VecDeque::clear);
     }

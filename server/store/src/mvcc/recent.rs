@@ -67,6 +67,11 @@ impl RecentRecords {
         (is_idle && self.bytes > self.bytes_max / 4).then(|| std::mem::replace(self, empty))
     }
 
+    /// Returns the measured size in bytes, and its bound.
+    pub(crate) fn usage(&self) -> (usize, usize) {
+        (self.slots.iter().flatten().map(Slot::bytes).sum(), self.bytes_max)
+    }
+
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Record> {
         let slot = self.slot(key)?;
         self.slots[slot].as_ref().map(|slot| &slot.record)

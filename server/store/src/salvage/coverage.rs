@@ -5,8 +5,8 @@
 
 use super::inconsistent;
 use super::journals::{Journal, Step};
-use super::tables::Tables;
 use crate::StoreFailure;
+use crate::engine::manifests::Tables;
 use crate::pinned::Pinned;
 use crate::schema::log::LogRow;
 use crate::schema::state::StateRow;

@@ -10,17 +10,16 @@
 
 mod coverage;
 mod journals;
-mod tables;
 
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use crate::engine::manifests::Tables;
 use crate::state_dir::StateDir;
 use crate::stopped::{ENGINE, mirror, temporary_dir};
 use crate::{OpenError, StoppedStore, StoreFailure};
 use journals::Journal;
-use tables::Tables;
 
 /// A verified state.
 pub struct SalvagedStore {
@@ -139,7 +138,7 @@ impl<'a> Source<'a> {
 }
 
 /// Returns the files whose name is a number between a prefix and a suffix, in ascending order.
-fn numbered(dir: &Path, prefix: &str, suffix: &str) -> Result<Vec<(u64, PathBuf)>, StoreFailure> {
+pub(crate) fn numbered(dir: &Path, prefix: &str, suffix: &str) -> Result<Vec<(u64, PathBuf)>, StoreFailure> {
     let number = |name: &str| name.strip_prefix(prefix)?.strip_suffix(suffix)?.parse().ok();
     let mut found = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -150,7 +149,7 @@ fn numbered(dir: &Path, prefix: &str, suffix: &str) -> Result<Vec<(u64, PathBuf)
     Ok(found)
 }
 
-fn inconsistent(why: impl Into<String>) -> StoreFailure {
+pub(crate) fn inconsistent(why: impl Into<String>) -> StoreFailure {
     StoreFailure::Damaged(why.into())
 }
 
@@ -163,7 +162,7 @@ fn damage(error: OpenError) -> Result<String, OpenError> {
     }
 }
 
-fn is_damage(failure: &StoreFailure) -> bool {
+pub(crate) fn is_damage(failure: &StoreFailure) -> bool {
     use ErrorKind::{AlreadyExists, InvalidData, InvalidInput, NotFound, UnexpectedEof};
     let kind = failure.io_kind();
     kind.is_none_or(|kind| {

@@ -75,10 +75,12 @@ fn step(mut fixture: Fixture, model: &mut Model, step: Step, seed: u64) -> Fixtu
                 assert_eq!((applied.answer, applied.events), expected, "to {request:?}");
                 assert_eq!(applied.revision, model.revision);
             }
+            assert_eq!(fixture.view().check_bounds(), Ok(()));
             fixture
         }
         Step::Clean => {
             fixture.store.clean().expect("cleaning works");
+            fixture.store.reclaim().expect("merging works");
             let sizes = fixture.store.sizes();
             assert!(model.floor < 0 || sizes.total_bytes == sizes.in_use_bytes, "{sizes:?}");
             fixture
@@ -88,6 +90,7 @@ fn step(mut fixture: Fixture, model: &mut Model, step: Step, seed: u64) -> Fixtu
         Step::Transfer { elsewhere } => checks::transferred(fixture, elsewhere),
         Step::Check => {
             checks::everything(&fixture, model, seed);
+            assert_eq!(fixture.view().check_bounds(), Ok(()));
             fixture
         }
     }

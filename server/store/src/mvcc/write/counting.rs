@@ -33,7 +33,8 @@ impl Writer {
         let (first, left) = match rest.next().transpose()? {
             None => (newest.clone(), keys - 1),
             Some(_) => match self.current().keys(&range).nth(keys as usize / 2).transpose()? {
-                Some(middle) => (middle, keys / 2),
+                // Copied, because a slice would keep the engine's block in memory.
+                Some(middle) => (Bytes::copy_from_slice(&middle), keys / 2),
                 None => return Err(damaged("chunk", "fewer keys than counted")),
             },
         };

@@ -10,8 +10,8 @@ use lsm_tree::{AbstractTree, AnyTree, Config, Guard, SeqNo, SequenceNumberCounte
 use tempfile::TempDir;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{inconsistent, is_damage, numbered};
 use crate::StoreFailure;
+use crate::salvage::{inconsistent, is_damage, numbered};
 use crate::schema::record::Record;
 use crate::schema::state::{self, StateRow};
 use crate::state::State;
@@ -20,7 +20,7 @@ use crate::stopped::{mirror_engine, temporary_dir};
 const HEAD: &str = "current";
 
 /// The tables of one manifest, without the rows of any journal.
-pub(super) struct Tables {
+pub(crate) struct Tables {
     tree: AnyTree,
     /// The content of `current` that selects the manifest: number 8, checksum 16, kind of checksum 1.
     head: Vec<u8>,
