@@ -12,9 +12,6 @@ const GIB: i64 = 1024 * 1024 * 1024;
 pub const HIGH_USAGE_PERCENT: i64 = 80;
 /// Allocated percentage of the quota below which there is space again.
 const ROOM_PERCENT: i64 = 90;
-/// Percentage of a volume that the quota may take. The rest is for the log, snapshots, and the copy during a
-/// defragmentation.
-const VOLUME_PERCENT: i64 = 80;
 
 /// Database size of one member in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,25 +74,30 @@ pub fn quota_bytes(spec: &EtcdClusterSpec) -> i64 {
     declared.map_or(QUOTA_BYTES, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX))
 }
 
+/// Returns the recommended size of the volume for a quota, if the actual volume is smaller. Half the quota is added for
+/// overwritten values and their merges, and 1 GiB for the raft log, the journals and the reserve.
+pub fn larger_volume(spec: &EtcdClusterSpec, quota: i64) -> Option<i64> {
+    let volume = bytes_of(&spec.storage.size).map_or(i64::MAX, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+    let recommended = quota.saturating_add(quota / 2).saturating_add(GIB);
+    (recommended > volume).then_some(recommended)
+}
+
 /// Advice for data that really are that large.
 pub fn advice(spec: &EtcdClusterSpec, in_use: i64) -> String {
-    let quota = quota_bytes(spec);
-    let volume = bytes_of(&spec.storage.size).map_or(i64::MAX, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
-    let room = (i128::from(volume) * i128::from(VOLUME_PERCENT) / 100).min(i128::from(QUOTA_BYTES_MAX));
-    let larger_quota = next_quota(quota, in_use);
-    if i128::from(larger_quota) <= room {
-        return format!("set spec.quota to {}", in_gib(larger_quota));
-    }
-    match larger_quota <= QUOTA_BYTES_MAX {
-        true => format!(
-            "set spec.storage.size to {} or more, and then spec.quota to {}",
-            in_gib(i64::try_from(i128::from(larger_quota) * 100 / i128::from(VOLUME_PERCENT)).unwrap_or(i64::MAX)),
-            in_gib(larger_quota)
-        ),
-        false => format!(
+    let larger_quota = next_quota(quota_bytes(spec), in_use);
+    if larger_quota > QUOTA_BYTES_MAX {
+        return format!(
             "delete data: quotas of more than {} make members slow to start",
             in_gib(QUOTA_BYTES_MAX)
+        );
+    }
+    match larger_volume(spec, larger_quota) {
+        Some(volume) => format!(
+            "set spec.storage.size to {} or more, and then spec.quota to {}",
+            in_gib(volume),
+            in_gib(larger_quota)
         ),
+        None => format!("set spec.quota to {}", in_gib(larger_quota)),
     }
 }
 

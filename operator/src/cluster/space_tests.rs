@@ -32,14 +32,14 @@ fn recommended_quota_fits_the_volume() {
             "set spec.quota to 8Gi",
         ),
         (
-            json!({"storage": {"size": "2Gi"}, "quota": "16Mi"}),
+            json!({"storage": {"size": "3Gi"}, "quota": "16Mi"}),
             16 * MIB,
             "set spec.quota to 1Gi",
         ),
         (
             json!({"storage": {"size": "4Gi"}}),
             2 * GIB,
-            "set spec.storage.size to 5Gi or more, and then spec.quota to 4Gi",
+            "set spec.storage.size to 7Gi or more, and then spec.quota to 4Gi",
         ),
         (
             json!({"storage": {"size": "90Gi"}, "quota": "8Gi"}),
@@ -67,12 +67,22 @@ fn status_reports_high_usage_and_a_reached_quota() {
     assert!(!condition(&one, ConditionType::NoSpace).unwrap().0);
     facts(&mut one, 1).db_size_in_use_bytes = 4 * GIB * 80 / 100 + 1;
     let (low, _, message) = condition(&one, ConditionType::SpaceLow).unwrap();
-    assert!(low && message.contains("set spec.storage.size to 10Gi"), "{message}");
+    assert!(low && message.contains("set spec.storage.size to 13Gi"), "{message}");
     full(&mut one, 1);
     let (none, _, message) = condition(&one, ConditionType::NoSpace).unwrap();
     assert!(none && message.contains("demo-1"), "{message}");
     (0..3).for_each(|at| down(&mut one, at));
     assert_eq!(condition(&one, ConditionType::SpaceLow), None, "nobody knows");
+}
+
+#[test]
+fn status_warns_of_a_volume_below_the_recommended_size() {
+    for (size, warns) in [("3Gi", true), ("4Gi", false)] {
+        let cluster = observed(3, json!({"storage": {"size": size}}));
+        let (is_low, _, message) = condition(&cluster, ConditionType::SpaceLow).unwrap();
+        assert!(!is_low);
+        assert_eq!(message.contains("set spec.storage.size to 4Gi"), warns, "{message}");
+    }
 }
 
 #[test]

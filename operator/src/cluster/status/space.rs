@@ -4,7 +4,7 @@ use taffrail_crds::{ConditionType, EtcdClusterSpec, bytes_of};
 use taffrail_etcd_client::{AlarmKind, MemberFacts};
 
 use crate::cluster::observe::{Observed, ObservedMember};
-use crate::cluster::space::{DiskUsage, HIGH_USAGE_PERCENT, advice, in_gib, quota_bytes};
+use crate::cluster::space::{DiskUsage, HIGH_USAGE_PERCENT, advice, in_gib, larger_volume, quota_bytes};
 use crate::cron::Timetable;
 
 /// Type, status, reason and message of one condition.
@@ -77,21 +77,23 @@ fn space_low(observed: &Observed, in_use: i64) -> SpaceCondition {
         allocated: in_use,
         in_use,
     };
-    match sizes.is_nearly_full(quota_bytes(spec)) {
-        true => {
-            let message = format!(
-                "the data use more than {HIGH_USAGE_PERCENT} % of the quota: {}",
-                advice(spec, in_use)
-            );
-            (ConditionType::SpaceLow, true, "QuotaNearlyReached", message)
-        }
-        false => (
-            ConditionType::SpaceLow,
-            false,
-            "BelowQuota",
-            format!("the data use less than {HIGH_USAGE_PERCENT} % of the quota"),
-        ),
+    let quota = quota_bytes(spec);
+    if sizes.is_nearly_full(quota) {
+        let message = format!(
+            "the data use more than {HIGH_USAGE_PERCENT} % of the quota: {}",
+            advice(spec, in_use)
+        );
+        return (ConditionType::SpaceLow, true, "QuotaNearlyReached", message);
     }
+    // A small volume does not make the condition true, because that would start a compaction of the history.
+    let warning = larger_volume(spec, quota).map_or_else(String::new, |volume| {
+        format!(
+            ", but the volumes may fill up before the quota: set spec.storage.size to {} or more, or lower spec.quota",
+            in_gib(volume)
+        )
+    });
+    let message = format!("the data use less than {HIGH_USAGE_PERCENT} % of the quota{warning}");
+    (ConditionType::SpaceLow, false, "BelowQuota", message)
 }
 
 fn scheduled(observed: &Observed) -> Option<SpaceCondition> {
