@@ -35,19 +35,24 @@ impl MemoryLimit {
         }
     }
 
+    /// Returns the memory for all requests and responses.
+    pub fn request_budget_bytes(self) -> usize {
+        usize::try_from(self.bytes / 4).unwrap_or(usize::MAX / 4)
+    }
+
     /// Returns how many compares and operations one transaction may have.
     pub fn txn_parts_max(self) -> usize {
         usize::try_from(self.bytes / BYTES_PER_TXN_PART).unwrap_or(usize::MAX)
     }
 
-    /// The store uses at most half of the memory: there are two memtables of this size, and two more while these are
+    /// The store uses at most three eighths of the memory: there are two memtables of this size, and two more while these are
     /// written to tables. More than the defaults brings no benefit. The engine keeps the size of memtables from when the
     /// data directory was created.
     pub fn store_options(self) -> Options {
         let most = Options::default();
         Options {
-            cache_bytes: most.cache_bytes.min(self.bytes / 8),
-            recent_records_bytes: most.recent_records_bytes.min(self.bytes / 8),
+            cache_bytes: most.cache_bytes.min(self.bytes / 16),
+            recent_records_bytes: most.recent_records_bytes.min(self.bytes / 16),
             memtable_bytes: most.memtable_bytes.min(self.bytes / 16),
             sort_bytes: (most.sort_bytes as u64).min(self.bytes / 16) as usize,
             ..most
@@ -121,13 +126,13 @@ mod tests {
     }
 
     #[test]
-    fn the_store_uses_at_most_half_of_the_memory() {
+    fn the_store_uses_at_most_three_eighths_of_the_memory() {
         let buffers = |limit_mib: u64| {
             let options = MemoryLimit::new(Some(limit_mib * MIB)).store_options();
             (options.cache_bytes + options.recent_records_bytes + 4 * options.memtable_bytes) / MIB
         };
-        assert_eq!(buffers(128), 64);
-        assert_eq!(buffers(512), 256);
+        assert_eq!(buffers(128), 48);
+        assert_eq!(buffers(512), 192);
         assert_eq!(buffers(8192), 256);
     }
 }

@@ -20,6 +20,7 @@ mod logs;
 mod long_polls;
 mod maintenance;
 mod many_operations;
+mod memory_budget;
 mod metrics;
 mod migration;
 mod profiles;

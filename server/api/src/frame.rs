@@ -32,7 +32,12 @@ pub async fn first<B: Body<Data = Bytes> + Unpin>(mut body: B, bytes_max: usize)
     let mut received = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame?.into_data() else { continue };
-        received.extend_from_slice(&data);
+        if received.is_empty() {
+            // Copies only if the data is shared.
+            received = data.into();
+        } else {
+            received.extend_from_slice(&data);
+        }
         match head(&received) {
             Some((length, _)) if length > bytes_max => break,
             Some((length, _)) => received.truncate(HEAD_BYTES + length),

@@ -26,12 +26,13 @@ use tower::Service;
 
 use crate::caller::{EndWithoutLeader, requires_leader};
 use crate::decompress::{decompress, is_compressed};
+use crate::incoming::{self, CallBody};
 use crate::methods::{Kind, Method};
 use crate::metrics::grpc::{Call, GrpcMetrics};
 use crate::overload::{Sender, run_to_completion};
 use crate::status::{INVALID_CLIENT_API_VERSION, WireError};
 use crate::trace::Span;
-use crate::{Api, GRPC_OVERHEAD_BYTES, frame};
+use crate::{Api, GRPC_OVERHEAD_BYTES, frame, outgoing};
 
 /// Metadata key with the client's API version, which is counted (etcd rpctypes/metadatafields.go).
 const CLIENT_API_VERSION: &str = "client-api-version";
@@ -40,7 +41,9 @@ const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// Serves all gRPC paths of the client port.
 #[derive(Clone)]
-pub struct Grpc {
+pub struct Grpc(Arc<Services>);
+
+struct Services {
     api: Api,
     metrics: Arc<GrpcMetrics>,
     kv: KvServer<Api>,
@@ -56,13 +59,17 @@ pub struct Grpc {
 
 /// From the network, or from the JSON gateway. One type for both, because tonic's code for all services is compiled for
 /// each type of bodies.
-type RequestBody = Either<Incoming, Body>;
+type RequestBody = Either<CallBody, Body>;
 
 type ServiceFuture = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
 /// A call in progress. As a named type it needs no further allocation per request.
 pub struct GrpcResponseFuture {
-    work: ServiceFuture,
+    /// A unary call whose first data has not arrived. Without it, there is `work`.
+    unread: Option<(Grpc, Request<Incoming>)>,
+    work: Option<ServiceFuture>,
+    /// The JSON gateway encodes large responses itself.
+    is_translated: bool,
     /// Records the metrics of the call when it ends.
     call: Option<(Method, Call)>,
     /// For the slow request log and tracing; None for streams.
@@ -92,7 +99,18 @@ impl Future for GrpcResponseFuture {
     type Output = Result<Response<Body>, Infallible>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let mut response = std::task::ready!(self.work.as_mut().poll(cx))?;
+        if let Some((_, request)) = &mut self.unread {
+            let first = incoming::data_of(std::task::ready!(Pin::new(request.body_mut()).poll_frame(cx)));
+            self.work = self.unread.take().map(|(grpc, request)| match first {
+                Ok(first) => grpc.receive(request, first.unwrap_or_default()),
+                Err(status) => failed(status),
+            });
+        }
+        let work = self.work.as_mut().expect("a call is either unread or running");
+        let mut response = std::task::ready!(work.as_mut().poll(cx))?;
+        if !self.is_translated {
+            response = outgoing::into_grpc(response);
+        }
         fix_oversize_status(response.headers_mut());
         if let Some(member) = self.needs_leader.take() {
             response = response.map(|body| Body::new(EndWithoutLeader::new(body, member.leaderless())));
@@ -107,9 +125,15 @@ impl Future for GrpcResponseFuture {
     }
 }
 
+fn failed(status: Status) -> ServiceFuture {
+    Box::pin(std::future::ready(Ok(status.into_http())))
+}
+
 fn refused(status: Status) -> GrpcResponseFuture {
     GrpcResponseFuture {
-        work: Box::pin(std::future::ready(Ok(status.into_http()))),
+        unread: None,
+        work: Some(failed(status)),
+        is_translated: false,
         call: None,
         unary: None,
         needs_leader: None,
@@ -119,7 +143,7 @@ fn refused(status: Status) -> GrpcResponseFuture {
 impl Grpc {
     pub fn new(api: Api) -> Self {
         let bytes_max = api.request_bytes_max() + GRPC_OVERHEAD_BYTES;
-        Grpc {
+        Grpc(Arc::new(Services {
             metrics: Arc::clone(&api.0.grpc_metrics),
             kv: KvServer::new(api.clone()).max_decoding_message_size(bytes_max),
             watch: WatchServer::new(api.clone()).max_decoding_message_size(bytes_max),
@@ -131,7 +155,53 @@ impl Grpc {
             election: ElectionServer::new(api.clone()).max_decoding_message_size(bytes_max),
             health: HealthServer::new(api.clone()),
             api,
+        }))
+    }
+
+    /// Continues a unary call after its first data.
+    fn receive(self, request: Request<Incoming>, first: bytes::Bytes) -> ServiceFuture {
+        if incoming::is_uncounted(&first) && !is_compressed(request.headers()) {
+            return self.0.dispatch(request.map(|rest| {
+                Either::Left(CallBody::Unary {
+                    message: Some(first),
+                    rest,
+                })
+            }));
         }
+        Box::pin(async move {
+            Ok(self
+                .0
+                .receive_reserved(request, first)
+                .await
+                .unwrap_or_else(Status::into_http))
+        })
+    }
+}
+
+impl Services {
+    async fn receive_reserved(
+        &self,
+        request: Request<Incoming>,
+        first: bytes::Bytes,
+    ) -> Result<Response<Body>, Status> {
+        let bytes_max = self.api.request_bytes_max() + GRPC_OVERHEAD_BYTES;
+        let (mut head, body) = request.into_parts();
+        let (budget, sender) = (
+            self.api.0.overload.budget_of(&head.extensions),
+            Sender::of(&head.extensions),
+        );
+        let (mut message, mut reservation) = incoming::receive(first, body, bytes_max, &budget, &sender).await?;
+        if is_compressed(&head.headers) {
+            let body;
+            (head, body) = decompress(Request::from_parts(head, Body::new(Full::new(message))), bytes_max).into_parts();
+            message = frame::first(body, bytes_max).await?;
+            reservation.fit_request(message.len());
+        }
+        let _reservation = (!may_wait_forever(head.uri.path())).then_some(reservation);
+        let Ok(response) = self
+            .dispatch(Request::from_parts(head, Either::Right(Body::new(Full::new(message)))))
+            .await;
+        Ok(response)
     }
 
     fn dispatch(&self, request: Request<RequestBody>) -> ServiceFuture {
@@ -151,6 +221,11 @@ impl Grpc {
             _ => Box::pin(std::future::ready(Ok(Status::unimplemented("").into_http()))),
         }
     }
+}
+
+/// Such a call must not hold a reservation while it waits.
+pub(crate) fn may_wait_forever(path: &str) -> bool {
+    matches!(path, "/v3lockpb.Lock/Lock" | "/v3electionpb.Election/Campaign")
 }
 
 /// Runs a transaction once there is memory to decode it.
@@ -194,21 +269,34 @@ fn unknown_method(path: &str) -> Status {
 impl Grpc {
     /// Starts a call of a connection from `remote`.
     pub fn call(&self, request: Request<Incoming>, remote: &Arc<str>) -> GrpcResponseFuture {
-        let request = if is_compressed(request.headers()) {
-            let bytes_max = self.api.request_bytes_max() + GRPC_OVERHEAD_BYTES;
-            decompress(request.map(Body::new), bytes_max).map(Either::Right)
-        } else {
-            request.map(Either::Left)
-        };
-        self.start(request, remote)
+        let mut call = self.0.start(&request, remote);
+        if call.unary.is_some() {
+            call.unread = Some((self.clone(), request));
+        } else if call.work.is_none() {
+            let request = if is_compressed(request.headers()) {
+                let bytes_max = self.0.api.request_bytes_max() + GRPC_OVERHEAD_BYTES;
+                decompress(request.map(Body::new), bytes_max).map(Either::Right)
+            } else {
+                request.map(|body| Either::Left(CallBody::Stream(body)))
+            };
+            call.work = Some(self.0.dispatch(request));
+        }
+        call
     }
 
     /// Starts a call that the JSON gateway has translated.
     pub(crate) fn call_translated(&self, request: Request<Body>, remote: &Arc<str>) -> GrpcResponseFuture {
-        self.start(request.map(Either::Right), remote)
+        let mut call = self.0.start(&request, remote);
+        call.is_translated = true;
+        call.work
+            .get_or_insert_with(|| self.0.dispatch(request.map(Either::Right)));
+        call
     }
+}
 
-    fn start(&self, request: Request<RequestBody>, remote: &Arc<str>) -> GrpcResponseFuture {
+impl Services {
+    /// The returned call has `work` only if it is refused.
+    fn start<B>(&self, request: &Request<B>, remote: &Arc<str>) -> GrpcResponseFuture {
         let Some(method) = Method::find(request.uri().path()) else {
             return refused(unknown_method(request.uri().path()));
         };
@@ -220,9 +308,10 @@ impl Grpc {
         }
         let needs_leader = method.kind() != Kind::Unary && requires_leader(request.headers());
         let unary = (method.kind() == Kind::Unary).then(|| self.unary(method, request.headers(), started, remote));
-        let work = self.dispatch(request);
         GrpcResponseFuture {
-            work,
+            unread: None,
+            work: None,
+            is_translated: false,
             call: Some((method, call)),
             unary,
             needs_leader: needs_leader.then(|| self.api.member().clone()),

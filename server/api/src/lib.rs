@@ -11,8 +11,10 @@ mod gateway;
 mod grpc;
 mod header;
 mod http;
+mod incoming;
 mod methods;
 pub mod metrics;
+mod outgoing;
 mod overload;
 mod profile;
 mod services;
@@ -34,7 +36,7 @@ pub use decompress::decompress;
 pub use grpc::{Grpc, GrpcResponseFuture};
 pub use http::{Allowlist, HttpConfig, client_routes, metrics_routes, peer_routes, redirect_to_clean_path};
 pub use metrics::Metrics;
-pub use overload::{ClientId, OverloadConfig};
+pub use overload::{ClientId, ConnectionBudget, OverloadConfig, ReceiveWindows};
 pub use profile::{SampledAllocator, start_sampling};
 pub use time::timestamp;
 pub use trace::{InvalidCollectorAddress, Tracer, TracingConfig};
@@ -104,6 +106,11 @@ impl Api {
             metrics,
             tracer,
         }))
+    }
+
+    /// Returns the share of the memory for requests and responses that a new connection gets.
+    pub fn connection_budget(&self) -> ConnectionBudget {
+        ConnectionBudget::new(&self.0.overload.memory)
     }
 
     pub(crate) fn member(&self) -> &Member {

@@ -56,6 +56,8 @@ refusals! {
     NOT_FOR_LEARNERS: FailedPrecondition, "rpc not supported for learner";
     REQUEST_TOO_LARGE: InvalidArgument, "request is too large";
     TOO_MANY_REQUESTS: Unknown, "too many requests";
+    RESPONSE_TOO_LARGE: ResourceExhausted, "response is too large for the member's memory; use a limit, or an unsorted range outside of a transaction";
+    APPLIED_WITHOUT_RESPONSE: DeadlineExceeded, "request was applied, but there is no memory for its response";
     ROOT_USER_NOT_EXIST: FailedPrecondition, "root user does not exist";
     ROOT_ROLE_NOT_EXIST: FailedPrecondition, "root user does not have root role";
     USER_ALREADY_EXISTS: FailedPrecondition, "user name already exists";
@@ -221,6 +223,7 @@ pub(crate) fn read(error: ReadError) -> Status {
     match error {
         ReadError::Range(RangeError::Compacted(_)) => COMPACTED.into(),
         ReadError::Range(RangeError::FutureRevision(_)) => FUTURE_REVISION.into(),
+        ReadError::Range(RangeError::TooLarge) => RESPONSE_TOO_LARGE.into(),
         ReadError::Range(RangeError::Failure(failure)) => Status::data_loss(format!("etcdserver: {failure}")),
         ReadError::Denied(error) => auth(&error).into(),
         ReadError::Barrier(error) => consensus(&error),

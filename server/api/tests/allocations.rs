@@ -143,6 +143,7 @@ fn config() -> ApiConfig {
             long_reads_max: 4,
             wait_max: Duration::from_secs(1),
             txn_parts_max: 128 << 10,
+            budget_bytes: 128 << 20,
         },
     }
 }

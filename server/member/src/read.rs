@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use taffrail_proto::etcdserverpb::request_op::Request;
 use taffrail_proto::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse};
-use taffrail_store::{Caller, StoreFailure, View};
+use taffrail_store::{Allowance, Caller, DeferredRows, RangeError, StoreFailure, Unlimited, View};
 
 use crate::metrics::InProgress;
 use crate::{Member, ReadError};
@@ -14,21 +14,44 @@ use crate::{Member, ReadError};
 /// async worker: values may be large, and there may be many deleted keys between two others.
 const INLINE_ROWS_MAX: usize = 1;
 
+/// An allowance that can move to a blocking thread, where it stays if the request is cancelled.
+pub trait OwnedAllowance: Allowance + Default + Send + 'static {}
+
+impl<T: Allowance + Default + Send + 'static> OwnedAllowance for T {}
+
 impl Member {
     /// Reads a range. Unless the request is serializable, it sees every write acknowledged before the call.
     pub async fn range(&self, caller: &Caller, request: RangeRequest) -> Result<RangeResponse, ReadError> {
+        self.range_within(caller, &request, &mut Unlimited).await.0
+    }
+
+    /// Like [`Self::range`]. If the rows exceed the allowance, the response has none, and all of them are deferred.
+    pub async fn range_within(
+        &self,
+        caller: &Caller,
+        request: &RangeRequest,
+        allowance: &mut impl OwnedAllowance,
+    ) -> (Result<RangeResponse, ReadError>, Option<Box<DeferredRows>>) {
         let started = Instant::now();
-        let answer = self.range_now(caller, &request).await;
+        let (answer, deferred) = match self.range_now(caller, request, allowance).await {
+            Ok((response, deferred)) => (Ok(response), deferred),
+            Err(error) => (Err(error), None),
+        };
         let took = started.elapsed();
         self.metrics().request_finished("Range", answer.is_ok(), took);
         if self.0.listener.slow.is_slow(took) {
             self.metrics().slow_applies.inc();
-            self.0.listener.slow.range(took, &request, &answer);
+            self.0.listener.slow.range(took, request, &answer);
         }
-        answer
+        (answer, deferred)
     }
 
-    async fn range_now(&self, caller: &Caller, request: &RangeRequest) -> Result<RangeResponse, ReadError> {
+    async fn range_now(
+        &self,
+        caller: &Caller,
+        request: &RangeRequest,
+        allowance: &mut impl OwnedAllowance,
+    ) -> Result<(RangeResponse, Option<Box<DeferredRows>>), ReadError> {
         self.0.listener.metrics.ranges.inc();
         if !request.serializable {
             self.barrier().await?;
@@ -37,21 +60,26 @@ impl Member {
         view.permit_range(caller, request)?;
         let started = Instant::now();
         let answer = if view.reads_at_most(request, INLINE_ROWS_MAX) {
-            view.range(request).map_err(ReadError::from)
+            view.range_within(request, allowance).map_err(ReadError::from)
         } else {
             let request = request.clone();
             let _reading = InProgress::new(&self.metrics().long_reads);
-            off_worker(move || view.range(&request)).await
+            off_worker_within(allowance, move |allowance| view.range_within(&request, allowance)).await
         };
         self.metrics().range_read(answer.is_ok(), started.elapsed());
         answer
     }
 
     /// Evaluates a transaction that consists of compares and plain ranges without going through the log.
-    pub async fn read_txn(&self, caller: &Caller, request: TxnRequest) -> Result<TxnResponse, ReadError> {
+    pub async fn read_txn(
+        &self,
+        caller: &Caller,
+        request: Arc<TxnRequest>,
+        allowance: &mut impl OwnedAllowance,
+    ) -> Result<TxnResponse, ReadError> {
         let started = Instant::now();
-        let request = Arc::new(request);
-        let answer = self.read_txn_now(caller, &request).await;
+
+        let answer = self.read_txn_now(caller, &request, allowance).await;
         let took = started.elapsed();
         self.metrics().request_finished("ReadonlyTxn", answer.is_ok(), took);
         if self.0.listener.slow.is_slow(took) {
@@ -61,7 +89,12 @@ impl Member {
         answer
     }
 
-    async fn read_txn_now(&self, caller: &Caller, request: &Arc<TxnRequest>) -> Result<TxnResponse, ReadError> {
+    async fn read_txn_now(
+        &self,
+        caller: &Caller,
+        request: &Arc<TxnRequest>,
+        allowance: &mut impl OwnedAllowance,
+    ) -> Result<TxnResponse, ReadError> {
         self.0.listener.metrics.txns.inc();
         if !is_serializable(request) {
             self.barrier().await?;
@@ -70,7 +103,7 @@ impl Member {
         view.permit_txn(caller, request)?;
         let request = Arc::clone(request);
         let _reading = InProgress::new(&self.metrics().long_reads);
-        off_worker(move || view.txn(&request)).await
+        off_worker_within(allowance, move |allowance| view.txn(&request, allowance)).await
     }
 
     /// Returns once everything that was acknowledged before the call is applied here.
@@ -115,8 +148,19 @@ where
     }
 }
 
+/// Like [`off_worker`], for a read with an allowance.
+pub(crate) async fn off_worker_within<T: Send + 'static>(
+    allowance: &mut impl OwnedAllowance,
+    read: impl FnOnce(&mut dyn Allowance) -> Result<T, RangeError> + Send + 'static,
+) -> Result<T, ReadError> {
+    let mut moved = std::mem::take(allowance);
+    let (result, returned) = off_worker(move || Ok::<_, RangeError>((read(&mut moved), moved))).await?;
+    *allowance = returned;
+    Ok(result?)
+}
+
 /// Returns true if the transaction cannot change anything: all its operations are plain ranges (etcd txn.go).
-pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
+pub fn is_read_only(request: &TxnRequest) -> bool {
     let mut ops = request.success.iter().chain(&request.failure);
     ops.all(|op| matches!(op.request, Some(Request::RequestRange(_))))
 }

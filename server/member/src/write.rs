@@ -7,14 +7,14 @@ use taffrail_proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
     PutRequest, PutResponse, TxnRequest, TxnResponse,
 };
-use taffrail_store::{Caller, Response, UnreadTxn};
+use taffrail_store::{Allowance, Caller, Response, UnreadTxn};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use crate::entry::{self, LogRequest};
 use crate::maintenance::quota;
 use crate::metrics::InProgress;
-use crate::{Member, ReadError, Timeout, WriteError, read};
+use crate::{Member, OwnedAllowance, ReadError, Timeout, WriteError, read};
 
 /// How long a write waits if this member is far behind with applying entries.
 const APPLY_LAG_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -69,30 +69,39 @@ impl Member {
     }
 
     /// Runs a transaction. A read-only transaction does not go through the log.
-    pub async fn txn(&self, caller: &Caller, txn: TxnRequest) -> Result<TxnResponse, TxnError> {
+    pub async fn txn(
+        &self,
+        caller: &Caller,
+        txn: TxnRequest,
+        allowance: &mut impl OwnedAllowance,
+    ) -> Result<TxnResponse, TxnError> {
         if read::is_read_only(&txn) {
-            return Ok(self.read_txn(caller, txn).await?);
+            return Ok(self.read_txn(caller, Arc::new(txn), allowance).await?);
         }
         self.check_quota(quota::txn_cost(&txn)).await?;
         match self.propose(caller, txn).await? {
             // Boxed, so that the many other transactions that wait stay small.
-            Response::UnreadTxn(unread) => Box::pin(self.read_ranges(unread)).await,
+            Response::UnreadTxn(unread) => Box::pin(self.read_ranges(unread, allowance)).await,
             response => Ok(expect_answer!(response, Txn)?),
         }
     }
 
     /// Reads the ranges of an applied transaction. It keeps an old state while it waits, so it must not wait for long.
     /// The error is a timeout, which tells clients that the transaction may have been applied.
-    async fn read_ranges(&self, unread: Box<UnreadTxn>) -> Result<TxnResponse, TxnError> {
+    async fn read_ranges(
+        &self,
+        unread: Box<UnreadTxn>,
+        allowance: &mut impl OwnedAllowance,
+    ) -> Result<TxnResponse, TxnError> {
         let turn = Arc::clone(&self.0.admission.txn_reads).acquire_owned();
         let turn = tokio::time::timeout(self.0.config.request_timeout, turn).await;
         let turn = turn.map_err(|_| WriteError::TimedOut(Timeout::Unexplained))?;
         let _reading = InProgress::new(&self.metrics().long_reads);
-        let read = move || {
+        let read = move |allowance: &mut dyn Allowance| {
             let _turn = turn;
-            unread.read()
+            unread.read(allowance)
         };
-        Ok(read::off_worker(read).await?)
+        Ok(read::off_worker_within(allowance, read).await?)
     }
 
     /// Raises the compaction floor. With `physical`, returns only after the disk space has been reclaimed.

@@ -215,6 +215,7 @@ fn overload(settings: &Settings, memory: MemoryLimit) -> Result<OverloadConfig> 
         long_reads_max,
         wait_max: duration_flag(settings, "max-request-wait")?,
         txn_parts_max: memory.txn_parts_max(),
+        budget_bytes: memory.request_budget_bytes(),
     })
 }
 

@@ -12,7 +12,9 @@ use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use taffrail_api::{Allowlist, ClientCertificate, ClientId, Encrypted, Grpc, Metrics};
+use taffrail_api::{
+    Allowlist, Api, ClientCertificate, ClientId, ConnectionBudget, Encrypted, Grpc, Metrics, ReceiveWindows,
+};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::either::Either as Secured;
@@ -39,11 +41,13 @@ pub(super) struct PortService {
     /// The remote address.
     remote: Arc<str>,
     client: ClientId,
+    budget: Option<ConnectionBudget>,
 }
 
 type Body = ChunkedBody<Either<tonic::body::Body, axum::body::Body>>;
 
 /// The response of gRPC or HTTP. Only the less frequent HTTP response is boxed.
+#[expect(clippy::large_enum_variant, reason = "a box would cost each call an allocation")]
 pub(super) enum ResponseFuture {
     Grpc(taffrail_api::GrpcResponseFuture),
     Page(Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>),
@@ -72,6 +76,7 @@ impl PortService {
             encrypted: false,
             remote: Arc::from(""),
             client: ClientId::default(),
+            budget: None,
         }
     }
 
@@ -93,6 +98,9 @@ impl hyper::service::Service<Request<Incoming>> for PortService {
 
     fn call(&self, mut request: Request<Incoming>) -> ResponseFuture {
         request.extensions_mut().insert(self.client.clone());
+        if let Some(budget) = &self.budget {
+            request.extensions_mut().insert(budget.clone());
+        }
         if let Some(certificate) = &self.certificate {
             request.extensions_mut().insert(certificate.clone());
         }
@@ -157,6 +165,8 @@ pub(crate) fn connection_builder<E>(
 /// The settings for serving connections.
 #[derive(Clone)]
 pub(super) struct Connections {
+    api: Api,
+    windows: ReceiveWindows,
     streams_max: u32,
     ping_interval: Option<Duration>,
     ping_timeout: Duration,
@@ -168,8 +178,10 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub fn new(config: &Config, metrics: Arc<Metrics>, stopped: watch::Receiver<bool>) -> Self {
+    pub fn new(config: &Config, api: Api, metrics: Arc<Metrics>, stopped: watch::Receiver<bool>) -> Self {
         Connections {
+            api,
+            windows: ReceiveWindows::new(&config.api.overload),
             streams_max: config.connection_streams_max,
             ping_interval: config.ping_interval,
             ping_timeout: config.ping_timeout,
@@ -230,7 +242,11 @@ impl Connections {
         drop(permit);
     }
 
-    async fn serve_connection(mut self, stream: ConnectionStream, service: PortService) {
+    async fn serve_connection(mut self, stream: ConnectionStream, mut service: PortService) {
+        let remote = service.remote.clone();
+        // In a task of its own, so that it is not polled for each request.
+        let mut stalled = JoinSet::new();
+        stalled.spawn(service.budget.insert(self.api.connection_budget()).clone().stalled());
         let _open = OpenConnection::new(&self.metrics);
         let (received, sent) = (Arc::clone(&self.metrics), Arc::clone(&self.metrics));
         let count_received = move |bytes: &[u8]| _ = received.client_received_bytes.inc_by(bytes.len() as u64);
@@ -250,11 +266,22 @@ impl Connections {
             self.ping_timeout,
         );
         builder.http1().header_read_timeout(SILENCE_MAX);
+        builder
+            .http2()
+            .initial_stream_window_size(self.windows.stream_bytes)
+            .initial_connection_window_size(WINDOW_BYTES + self.windows.queued_bytes);
         let connection = pin!(builder.serve_connection_with_upgrades(io, service));
         let mut task = ConnectionTask::new(connection, stream, requests);
         let ended = tokio::select! {
             biased;
             ended = &mut task => ended,
+            Some(Ok(())) = stalled.join_next() => {
+                return tracing::warn!(
+                    %remote,
+                    "closed a connection that held memory for which other requests were waiting: its client sends or \
+                     reads too slowly. Check that client and its network, or give this member more memory"
+                );
+            }
             () = wait_until_set(&mut self.stopped) => {
                 task.connection.as_mut().graceful_shutdown();
                 task.await

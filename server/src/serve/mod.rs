@@ -130,7 +130,7 @@ impl Listeners {
             stop,
             loops: JoinSet::new(),
         };
-        let connections = Connections::new(config, Arc::clone(metrics), stopped);
+        let connections = Connections::new(config, api.clone(), Arc::clone(metrics), stopped);
         let routes = taffrail_api::client_routes(api.clone());
         let beside_grpc = if client_http.is_empty() {
             routes.clone()

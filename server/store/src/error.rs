@@ -71,6 +71,9 @@ pub enum ApplyError {
 /// Why a read could not be answered.
 #[derive(Debug, thiserror::Error)]
 pub enum RangeError {
+    /// The result exceeds its allowance and cannot be read in batches.
+    #[error("the response does not fit into memory")]
+    TooLarge,
     #[error(transparent)]
     Compacted(#[from] Compacted),
     #[error(transparent)]

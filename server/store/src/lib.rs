@@ -8,11 +8,13 @@
 //! No result depends on a clock, on randomness or on the network: the proposer decides whatever does, and puts it into
 //! the entry. Time only steers caches, merges and backpressure. The crate has no async code.
 
+mod allowance;
 mod applied;
 mod apply;
 mod auth;
 pub mod backup;
 mod check;
+mod deferred_rows;
 mod describe;
 mod engine;
 mod error;
@@ -30,10 +32,12 @@ mod store;
 mod transfer;
 mod view;
 
+pub use allowance::{Allowance, Unlimited};
 pub use applied::{Applied, ApplyResult, Content, Entry, Position, Response};
 pub use apply::{Applier, UnreadTxn};
 pub use auth::{Auth, AuthError, Caller, PermitError, ROOT};
 pub use check::{CheckReport, Finding};
+pub use deferred_rows::DeferredRows;
 pub use describe::{Described, describe};
 pub use engine::{CutJournal, DiskCheck, DiskRoom};
 pub use error::{
@@ -42,7 +46,7 @@ pub use error::{
 };
 pub use lease::Lease;
 pub use load::LoadMeta;
-pub use mvcc::{Extent, HashKv, IsWanted, Revision, StoredRevision};
+pub use mvcc::{Extent, HashKv, IsWanted, Revision, RowSizes, StoredRevision};
 pub use salvage::SalvagedStore;
 pub use stopped::StoppedStore;
 pub use store::{Options, Sizes, Store, WeakStore};

@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use fjall::{OwnedWriteBatch, PersistMode};
 
 use crate::apply::Applier;
+use crate::deferred_rows::DeferredStates;
 use crate::engine::{Engine, completeness};
 use crate::mvcc::{Generation, PagedStates, Revision};
 use crate::pinned::Pinned;
@@ -66,6 +67,7 @@ pub(crate) struct Shared {
     options: Options,
     newest: ArcSwap<Pinned>,
     pages: PagedStates,
+    pub(crate) deferred: DeferredStates,
     /// Number of states that other members have started to send.
     incoming: AtomicU64,
     /// Engines that [`Store::limit_old_states`] has seen. It closes them once they are replaced and unused. Otherwise
@@ -89,6 +91,7 @@ impl Shared {
             options: options.clone(),
             newest: ArcSwap::from_pointee(pinned),
             pages: PagedStates::default(),
+            deferred: DeferredStates::default(),
             incoming: AtomicU64::new(0),
             engines: Mutex::default(),
         })
@@ -276,7 +279,9 @@ impl Store {
         loop {
             let engine = self.shared.newest().engine.clone();
             let bytes = engine.forget_unread_versions()?;
-            if bytes <= engine.memtables.with_old_bytes_max() || !self.shared.pages.release_oldest() {
+            if bytes <= engine.memtables.with_old_bytes_max()
+                || !(self.shared.pages.release_oldest() || self.shared.deferred.release_oldest())
+            {
                 return Ok(());
             }
         }

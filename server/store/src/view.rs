@@ -9,11 +9,14 @@ use taffrail_proto::mvccpb::Event;
 
 use crate::apply::read_txn;
 use crate::auth::{Attached, GrantedAccess, PermissionCheck};
-use crate::mvcc::{self, Current, EventQuery, HashKv, KeptVersions, StoredRevision};
+use crate::mvcc::{self, Current, EventQuery, HashKv, KeptVersions, KeysAt, RangeQuery, StoredRevision};
 use crate::pinned::Pinned;
 use crate::schema::{attachment, lease};
 use crate::store::Shared;
-use crate::{Auth, AuthError, Caller, Compacted, EventsError, Lease, PermitError, Position, RangeError, StoreFailure};
+use crate::{
+    Allowance, Auth, AuthError, Caller, Compacted, DeferredRows, EventsError, Lease, PermitError, Position, RangeError,
+    StoreFailure, Unlimited,
+};
 
 /// Events read from the history.
 #[derive(Debug, Clone, Default)]
@@ -64,13 +67,36 @@ impl View {
 
     /// Answers etcd's Range request, but ignores `serializable`. Only `revision` is set in the header.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, RangeError> {
-        let newest = self.revision();
-        let revision = mvcc::check_revision(request.revision, newest, self.compacted())?;
-        let response = match self.page_at(revision) {
-            Some(page) => mvcc::range(page.current(), request, revision, revision)?,
-            None => mvcc::range(self.current(), request, revision, newest)?,
-        };
-        Ok(self.remember_page(revision, response))
+        Ok(self.query(request, &mut Unlimited, false)?.0)
+    }
+
+    /// Like [`Self::range`]. If the rows exceed the allowance, the response has none, and all of them are deferred.
+    pub fn range_within(
+        &self,
+        request: &RangeRequest,
+        allowance: &mut dyn Allowance,
+    ) -> Result<(RangeResponse, Option<Box<DeferredRows>>), RangeError> {
+        self.query(request, allowance, true)
+    }
+
+    pub(crate) fn query(
+        &self,
+        request: &RangeRequest,
+        allowance: &mut dyn Allowance,
+        may_defer: bool,
+    ) -> Result<(RangeResponse, Option<Box<DeferredRows>>), RangeError> {
+        let revision = mvcc::check_revision(request.revision, self.revision(), self.compacted())?;
+        let page = self.page_at(revision);
+        let pinned = page.as_ref().unwrap_or(&self.pinned);
+        let state = KeysAt::new(pinned.current(), revision, pinned.state.row.revision);
+        let (response, cursor) = RangeQuery {
+            state,
+            request,
+            may_defer,
+        }
+        .run(allowance)?;
+        let defer = |cursor| Box::new(DeferredRows::new(cursor, revision, pinned.clone(), self.shared.clone()));
+        Ok((self.remember_page(revision, response), cursor.map(defer)))
     }
 
     /// Returns whether [`Self::range`] reads at most `rows` rows, however many the range has.
@@ -100,8 +126,8 @@ impl View {
 
     /// Runs a transaction whose operations are all plain ranges. Only `revision` is set in the header. Other operations
     /// are a mistake of the caller and get an empty response.
-    pub fn txn(&self, request: &TxnRequest) -> Result<TxnResponse, RangeError> {
-        read_txn(self, request)
+    pub fn txn(&self, request: &TxnRequest, allowance: &mut dyn Allowance) -> Result<TxnResponse, RangeError> {
+        read_txn(self, request, allowance)
     }
 
     /// Returns events with `from <= mod_revision <= self.revision()` of keys that `requested` accepts. They consist of

@@ -168,7 +168,10 @@ fn a_view_answers_transactions_of_reads() {
     fixture.put("k", "1");
     fixture.put("k", "2");
     let success = vec![reads("k", 0), reads("k", 2)];
-    let response = fixture.view().txn(&TxnRequest::new(success, vec![])).unwrap();
+    let response = fixture
+        .view()
+        .txn(&TxnRequest::new(success, vec![]), &mut taffrail_store::Unlimited)
+        .unwrap();
     assert_eq!([0, 1].map(|at| value(&response, at).unwrap()), ["2", "1"]);
     assert_eq!(response.header.unwrap().revision, 3);
 }
@@ -197,7 +200,7 @@ fn long_ranges_are_read_later_and_see_the_state_of_their_place_in_the_transactio
     fixture.store.clean().unwrap();
     assert_eq!(fixture.range(range("k", "l")).count, 0);
 
-    let response = unread.read().unwrap();
+    let response = unread.read(&mut taffrail_store::Unlimited).unwrap();
     assert_eq!(
         [0, 2, 4].map(|at| value(&response, at).unwrap()),
         ["same batch", "old", "new"]

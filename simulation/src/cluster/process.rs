@@ -258,6 +258,7 @@ fn api_config() -> ApiConfig {
             long_reads_max: 4,
             wait_max: Duration::from_secs(1),
             txn_parts_max: 128 << 10,
+            budget_bytes: 128 << 20,
         },
     }
 }

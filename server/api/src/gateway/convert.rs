@@ -8,7 +8,7 @@ use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tonic::{Code, Status};
 
 use super::{documents, json, scan};
-use crate::overload::Sender;
+use crate::overload::{ConnectionBudget, Sender};
 use crate::status::{TIMED_OUT, TOO_MANY_REQUESTS};
 use crate::{Api, frame};
 
@@ -19,6 +19,7 @@ const SHORT_BYTES_MAX: usize = 16 << 10;
 pub(super) struct Converter {
     pub api: Api,
     pub sender: Sender,
+    pub budget: ConnectionBudget,
 }
 
 impl Converter {

@@ -13,6 +13,7 @@ use tonic::Status;
 use super::convert::Converter;
 use super::json;
 use super::scan::DocumentEnd;
+use crate::overload::{Reservation, UNCOUNTED_BYTES_MAX};
 
 /// Up to this many bytes of an oversized body are read and discarded, so that the client can read the error response.
 const DISCARDED_BYTES_MAX: usize = 64 << 20;
@@ -27,20 +28,33 @@ fn unreadable(error: axum::Error) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-/// Returns the whole body unless it is larger than `bytes_max`.
-pub(super) async fn whole(mut body: Body, bytes_max: usize) -> Result<BytesMut, Status> {
+/// Returns the whole body unless it is larger than `bytes_max`. Waits for memory once it turns out to be large.
+pub(super) async fn whole(
+    mut body: Body,
+    bytes_max: usize,
+    client: &Converter,
+) -> Result<(BytesMut, Reservation), Status> {
+    let announced = http_body::Body::size_hint(&body).exact();
+    let length = announced.map_or(bytes_max, |length| length.min(bytes_max as u64) as usize);
+    let (mut reservation, mut transfer) = (Reservation::default(), None);
     let mut text = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(unreadable)?.into_data() else {
             continue;
         };
         if text.len() + data.len() > bytes_max {
+            drop((text, reservation, transfer));
             discard(body).await;
             return Err(too_large(bytes_max));
         }
+        if reservation.is_empty() && text.len() + data.len() > UNCOUNTED_BYTES_MAX {
+            reservation = Reservation::for_request(&client.budget, &client.sender, length, length).await?;
+            transfer = reservation.transfer();
+        }
+        transfer.iter().for_each(|transfer| transfer.advance(data.len()));
         text.extend_from_slice(&data);
     }
-    Ok(text)
+    Ok((text, reservation))
 }
 
 async fn discard(mut body: Body) {

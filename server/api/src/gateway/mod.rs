@@ -9,6 +9,7 @@ mod documents;
 mod error;
 mod json;
 mod metadata;
+mod range;
 mod responses;
 mod routes;
 mod scan;
@@ -21,10 +22,14 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use futures::TryStreamExt;
+use http_body::Frame;
 use http_body_util::Full;
 use tonic::Status;
 
-use crate::overload::Sender;
+use crate::grpc::may_wait_forever;
+use crate::outgoing::{Outgoing, reserved_body};
+use crate::overload::{Reservation, Sender};
 use crate::{Api, ClientCertificate, ClientId, GRPC_OVERHEAD_BYTES, Grpc};
 use convert::Converter;
 use responses::ResponseMessages;
@@ -98,38 +103,64 @@ impl Gateway {
             return self.stream(route, request).await;
         }
         match self.unary(route, request).await {
-            Ok(text) => success(Body::from(text)),
+            Ok(response) => response,
             Err(status) => error::response(&status),
         }
     }
 
-    async fn unary(&self, route: &Route, request: Request) -> Result<String, Status> {
+    async fn unary(&self, route: &Route, request: Request) -> Result<Response, Status> {
         let (head, body) = request.into_parts();
         let converter = self.converter(&head);
-        let outgoing = self.single_message(route, &converter, body).await?;
-        let mut answers = self.send(route, &head, outgoing).await;
-        let answer = answers
-            .next()
-            .await
-            .unwrap_or_else(|| Err(Status::internal("no answer")))?;
-        converter.text(&route.response, answer).await
+        let (message, reservation) = self.single_message(route, &converter, body).await?;
+        let reservation = (!may_wait_forever(&route.method)).then_some(reservation);
+        let mut response = self.send(route, &head, message).await;
+        drop(reservation);
+        let outgoing = Outgoing::detach(response.extensions_mut());
+        let answer = ResponseMessages::of(response).next().await;
+        let answer = answer.unwrap_or_else(|| Err(Status::internal("no answer")))?;
+        let text = converter.text(&route.response, answer).await?;
+        Ok(match outgoing {
+            None => success(Body::from(text)),
+            Some(Outgoing {
+                reservation,
+                range: None,
+            }) => {
+                let length = [(header::CONTENT_LENGTH, text.len().to_string())];
+                let frames = futures::stream::iter([Ok(Frame::data(text.into()))]);
+                (length, success(Body::new(reserved_body(frames, reservation)))).into_response()
+            }
+            Some(Outgoing {
+                reservation,
+                range: Some(range),
+            }) => {
+                let frames = range::document(&text, range.rows).map_ok(Frame::data);
+                success(Body::new(reserved_body(frames, reservation)))
+            }
+        })
     }
 
     fn converter(&self, head: &Parts) -> Converter {
         Converter {
             api: self.api.clone(),
             sender: Sender::of(&head.extensions),
+            budget: self.api.0.overload.budget_of(&head.extensions),
         }
     }
 
     /// Returns a request body with a single message.
-    async fn single_message(&self, route: &Route, converter: &Converter, body: Body) -> Result<CallBody, Status> {
-        let text = documents::whole(body, self.document_bytes_max).await?;
+    async fn single_message(
+        &self,
+        route: &Route,
+        converter: &Converter,
+        body: Body,
+    ) -> Result<(CallBody, Reservation), Status> {
+        let (text, mut reservation) = documents::whole(body, self.document_bytes_max, converter).await?;
         let message = converter.frame(&route.request, text.freeze()).await?;
-        Ok(CallBody::new(Full::new(message)))
+        reservation.fit_request(message.len());
+        Ok((CallBody::new(Full::new(message)), reservation))
     }
 
-    async fn send(&self, route: &Route, head: &Parts, body: CallBody) -> ResponseMessages {
+    async fn send(&self, route: &Route, head: &Parts, body: CallBody) -> Response<CallBody> {
         let mut request = Request::new(body);
         *request.method_mut() = Method::POST;
         *request.uri_mut() = route.method.parse().expect("the path of a method is a valid URI");
@@ -137,8 +168,11 @@ impl Gateway {
         if let Some(client) = head.extensions.get::<ClientId>() {
             request.extensions_mut().insert(client.clone());
         }
+        request
+            .extensions_mut()
+            .insert(self.api.0.overload.budget_of(&head.extensions));
         match self.grpc.call_translated(request, &self.remote).await {
-            Ok(response) => ResponseMessages::of(response),
+            Ok(response) => response,
             Err(never) => match never {},
         }
     }

@@ -29,12 +29,12 @@ impl Gateway {
             self.message_stream(route, &converter, body, refuse)
         } else {
             match self.single_message(route, &converter, body).await {
-                Ok(outgoing) => outgoing,
+                Ok((outgoing, _)) => outgoing,
                 Err(status) => return error::response(&status),
             }
         };
         let mut lines = JsonLines {
-            answers: self.send(route, &head, outgoing).await,
+            answers: ResponseMessages::of(self.send(route, &head, outgoing).await),
             converter,
             descriptor: route.response.clone(),
             refused: Some(refused),

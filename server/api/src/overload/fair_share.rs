@@ -75,6 +75,10 @@ impl FairShare {
             SlotResult::Free(slot) => return Some(slot),
             SlotResult::Waits(slot) => {
                 let waited = tokio::time::timeout(self.wait_max, slot).await;
+                if waited.is_err() {
+                    // Smaller requests may have queued behind this one.
+                    self.shared.assign_slots(&mut self.shared.state());
+                }
                 waited.ok().and_then(Result::ok)
             }
             SlotResult::Full => None,
@@ -83,6 +87,21 @@ impl FairShare {
             self.refused.fetch_add(1, Relaxed);
         }
         slot
+    }
+
+    /// Returns None instead of waiting.
+    pub fn try_acquire(&self, cost: usize) -> Option<RequestSlot> {
+        let mut state = self.shared.state();
+        state.free = state.free.checked_sub(cost).filter(|_| state.waiting == 0)?;
+        Some(self.shared.slot(cost))
+    }
+
+    pub fn capacity(&self) -> usize {
+        self.shared.capacity
+    }
+
+    pub fn used(&self) -> usize {
+        self.shared.capacity - self.shared.state().free
     }
 
     pub fn waiting(&self) -> usize {
@@ -136,10 +155,16 @@ impl RequestSlots {
 
     /// Assigns free slots to waiting requests in round-robin order.
     fn assign_slots(self: &Arc<Self>, state: &mut SlotsState) {
-        while state.queues.first().is_some_and(|waiter| waiter.cost <= state.free)
+        while state
+            .queues
+            .first()
+            .is_some_and(|waiter| waiter.cost <= state.free || waiter.slot.is_closed())
             && let Some(waiter) = state.queues.pop()
         {
             state.waiting -= 1;
+            if waiter.cost > state.free {
+                continue;
+            }
             state.free -= waiter.cost;
             if let Err(mut slot) = waiter.slot.send(self.slot(waiter.cost)) {
                 // The request timed out in the meantime. Clear the cost, because dropping the slot would otherwise take
@@ -150,13 +175,29 @@ impl RequestSlots {
     }
 }
 
-impl Drop for RequestSlot {
-    fn drop(&mut self) {
-        if self.cost > 0 {
+impl RequestSlot {
+    pub(super) fn cost(&self) -> usize {
+        self.cost
+    }
+
+    /// Both slots must come from the same semaphore.
+    pub(super) fn absorb(&mut self, mut other: RequestSlot) {
+        self.cost += std::mem::take(&mut other.cost);
+    }
+
+    pub(super) fn shrink_to(&mut self, cost: usize) {
+        if self.cost > cost {
             let mut state = self.shared.state();
-            state.free += self.cost;
+            state.free += self.cost - cost;
+            self.cost = cost;
             self.shared.assign_slots(&mut state);
         }
+    }
+}
+
+impl Drop for RequestSlot {
+    fn drop(&mut self) {
+        self.shrink_to(0);
     }
 }
 

@@ -4,8 +4,10 @@
 //! round-robin order, so that a client with one request does not wait behind one with ten thousand. Leases,
 //! authentication, alarms, health checks and peer traffic need no slot.
 
+mod budget;
 mod decoding;
 mod fair_share;
+mod reservation;
 mod turns;
 mod txn_size;
 mod usage;
@@ -26,7 +28,10 @@ use crate::status::{TOO_MANY_REQUESTS, WireError};
 use decoding::Decoding;
 use fair_share::FairShare;
 
+pub use budget::{ConnectionBudget, ReceiveWindows};
+pub(crate) use budget::{MemoryBudget, Transfer};
 pub(crate) use fair_share::RequestSlot;
+pub(crate) use reservation::{Reservation, UNCOUNTED_BYTES_MAX};
 pub(crate) use usage::UsageStatistics;
 pub(crate) use watchers::WatcherCounts;
 
@@ -48,6 +53,8 @@ pub struct OverloadConfig {
     /// Maximum number of compares and operations that one transaction has memory for, with those of nested ones.
     /// The same holds for the objects of a request in JSON.
     pub txn_parts_max: usize,
+    /// Memory for all requests and responses.
+    pub budget_bytes: usize,
 }
 
 pub(crate) struct Overload {
@@ -57,17 +64,28 @@ pub(crate) struct Overload {
     local_reads: FairShare,
     long_reads: FairShare,
     pub decoding: Decoding,
+    pub memory: Arc<MemoryBudget>,
+    /// For requests whose transport has no budget per connection.
+    shared_connection: ConnectionBudget,
 }
 
 impl Overload {
     /// A transaction without nested ones may always have `txn_ops_max` operations.
     pub fn new(config: &OverloadConfig, txn_ops_max: usize) -> Self {
+        let memory = MemoryBudget::new(config);
         Overload {
+            shared_connection: ConnectionBudget::new(&memory),
+            memory,
             requests: FairShare::new(config.requests_max * REQUEST_BYTES_MIN, config.wait_max),
             local_reads: FairShare::new(config.requests_max, config.wait_max),
             long_reads: FairShare::new(config.long_reads_max, config.wait_max),
             decoding: Decoding::new(config, txn_ops_max),
         }
+    }
+
+    /// Returns the budget of the connection on which a request has arrived.
+    pub fn budget_of(&self, request: &Extensions) -> ConnectionBudget {
+        request.get().unwrap_or(&self.shared_connection).clone()
     }
 
     /// Waits for a slot for a request of this size. Hold it until the response is ready.
@@ -90,11 +108,11 @@ impl Overload {
     }
 
     pub fn waiting(&self) -> usize {
-        self.shares().map(FairShare::waiting).iter().sum()
+        self.shares().map(FairShare::waiting).iter().sum::<usize>() + self.memory.waiting()
     }
 
     pub fn refused(&self) -> u64 {
-        self.shares().map(FairShare::refused).iter().sum()
+        self.shares().map(FairShare::refused).iter().sum::<u64>() + self.memory.refused()
     }
 
     fn shares(&self) -> [&FairShare; 4] {

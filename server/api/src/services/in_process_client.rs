@@ -16,6 +16,8 @@ use tonic::{Extensions, Request, Status};
 
 use super::watch::WatchResponses;
 use crate::Api;
+use crate::outgoing::{Outgoing, Rows};
+use crate::overload::Reservation;
 use crate::status::STOPPED;
 
 #[derive(Clone)]
@@ -44,8 +46,26 @@ impl InProcessClient {
         Request::from_parts(self.metadata.clone(), self.extensions.clone(), message)
     }
 
+    /// Reads a range with a limit of one.
     pub async fn range(&self, range: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
-        Ok(Kv::range(&self.api, self.request(range)).await?.into_inner())
+        Ok(self.first_rows(range).await?.0)
+    }
+
+    /// Returns as many rows of a range as fit into memory, at least one. `more` is set if some are left out.
+    pub async fn first_rows(&self, range: pb::RangeRequest) -> Result<(pb::RangeResponse, Reservation), Status> {
+        let (_, mut response, mut extensions) = Kv::range(&self.api, self.request(range)).await?.into_parts();
+        let Outgoing { reservation, range } = Outgoing::detach(&mut extensions).unwrap_or_default();
+        match range.map(|range| range.rows) {
+            None => {}
+            Some(Rows::InMemory(rows)) => response.kvs = rows.into(),
+            Some(Rows::Deferred(rows)) => {
+                let all_rows = rows.sizes().rows;
+                let mut batches = std::pin::pin!(Rows::Deferred(rows).batches(|batch| batch));
+                response.kvs = batches.next().await.transpose()?.unwrap_or_default();
+                response.more |= response.kvs.len() < all_rows;
+            }
+        }
+        Ok((response, reservation))
     }
 
     pub async fn txn(&self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {

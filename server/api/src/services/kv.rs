@@ -1,11 +1,12 @@
 //! etcdserverpb.KV
 
 use std::pin::Pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::Stream;
 use prost::Message;
-use taffrail_member::{Caller, ReadError, TxnError};
+use taffrail_member::{Caller, DeferredRows, RangeError, ReadError, RowSizes, TxnError, is_read_only};
 use taffrail_proto::etcdserverpb as pb;
 use taffrail_proto::etcdserverpb::kv_server::Kv;
 use taffrail_proto::etcdserverpb::request_op::Request as Operation;
@@ -14,13 +15,15 @@ use tonic::{Request, Response, Status};
 use super::GrpcResult;
 use super::in_process_client::InProcessClient;
 use super::range_stream;
-use crate::overload::{Sender, is_long, is_long_txn, run_to_completion};
-use crate::status::{self, NO_RANGE_STREAM};
+use crate::outgoing::{Outgoing, StreamedRange};
+use crate::overload::{Reservation, Sender, is_long, is_long_txn, run_to_completion};
+use crate::status::{self, APPLIED_WITHOUT_RESPONSE, NO_RANGE_STREAM};
 use crate::{Api, validate};
 
 #[tonic::async_trait]
 impl Kv for Api {
     async fn range(&self, request: Request<pb::RangeRequest>) -> GrpcResult<pb::RangeResponse> {
+        let budget = self.0.overload.budget_of(request.extensions());
         let (sender, credentials) = (Sender::of(request.extensions()), self.credentials(&request));
         let request = request.into_inner();
         if !request.serializable {
@@ -30,17 +33,28 @@ impl Kv for Api {
         let caller = self.caller(&credentials).await?;
         let sender = sender.logged_in_as(&caller);
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
-        let answer = if is_long(&request, || self.member().view()) {
-            self.long_range(&sender, caller, request).await?
-        } else {
-            let _slot = self.0.overload.short_read(&sender, request.serializable).await?;
-            self.member().range(&caller, request).await
-        };
+        let mut reservation = Reservation::for_range(budget);
+        let (mut answer, mut deferred) = self.read_range(&sender, &caller, &request, &mut reservation).await?;
+        if matches!(answer, Err(ReadError::Range(RangeError::TooLarge))) {
+            reservation.restart_with_maximum(&sender).await?;
+            (answer, deferred) = self.read_range(&sender, &caller, &request, &mut reservation).await?;
+        }
+        let sizes = deferred.as_ref().map(|rows| rows.sizes());
+        reservation
+            .resize(
+                &sender,
+                sizes.map_or(reservation.used_bytes(), |sizes| sizes.streaming_bytes()),
+            )
+            .await?;
         watched.answered(&answer);
-        self.0
-            .usage
-            .record(&sender.client, &key, || answer.as_ref().map_or(0, Message::encoded_len));
-        self.respond(answer.map_err(status::read)?)
+        let deferred_bytes = sizes.map_or(0, |sizes| sizes.encoded_bytes);
+        self.0.usage.record(&sender.client, &key, || {
+            answer.as_ref().map_or(0, Message::encoded_len) + deferred_bytes
+        });
+        let mut response = self.respond(answer.map_err(status::read)?)?;
+        let is_large = deferred.is_some() || reservation.used_bytes() > RowSizes::BATCH_BYTES;
+        let range = is_large.then(|| StreamedRange::take_from(response.get_mut(), deferred));
+        Ok(Outgoing { reservation, range }.attach(response))
     }
 
     type RangeStreamStream = Pin<Box<dyn Stream<Item = Result<pb::RangeStreamResponse, Status>> + Send>>;
@@ -58,6 +72,7 @@ impl Kv for Api {
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> GrpcResult<pb::PutResponse> {
+        let budget = self.0.overload.budget_of(request.extensions());
         let (sender, credentials) = (Sender::of(request.extensions()), self.credentials(&request));
         let request = request.into_inner();
         validate::put(&request)?;
@@ -67,12 +82,14 @@ impl Kv for Api {
         let _slot = self.0.overload.request(&sender, bytes).await?;
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let answer = self.member().put(&caller, request).await;
+        let outgoing = reserve_after_write(&sender, Reservation::new(budget), &answer).await?;
         watched.answered(&answer);
         self.0.usage.record(&sender.client, &key, || bytes);
-        self.respond(answer.map_err(status::write)?)
+        Ok(outgoing.attach(self.respond(answer.map_err(status::write)?)?))
     }
 
     async fn delete_range(&self, request: Request<pb::DeleteRangeRequest>) -> GrpcResult<pb::DeleteRangeResponse> {
+        let budget = self.0.overload.budget_of(request.extensions());
         let (sender, credentials) = (Sender::of(request.extensions()), self.credentials(&request));
         let request = request.into_inner();
         validate::delete_range(&request)?;
@@ -82,26 +99,41 @@ impl Kv for Api {
         let _slot = self.0.overload.request(&sender, bytes).await?;
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let answer = self.member().delete_range(&caller, request).await;
+        let outgoing = reserve_after_write(&sender, Reservation::new(budget), &answer).await?;
         watched.answered(&answer);
         self.0.usage.record(&sender.client, &key, || bytes);
-        self.respond(answer.map_err(status::write)?)
+        Ok(outgoing.attach(self.respond(answer.map_err(status::write)?)?))
     }
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> GrpcResult<pb::TxnResponse> {
+        let budget = self.0.overload.budget_of(request.extensions());
         let (sender, credentials) = (Sender::of(request.extensions()), self.credentials(&request));
         let (request, bytes) = self.checked_txn(request.into_inner()).await?;
         let caller = self.caller(&credentials).await?;
         let sender = sender.logged_in_as(&caller);
         let (watched, key) = (self.0.slow.watch(&request), first_key(&request));
-        let answer = if is_long_txn(&request, || self.member().view()) {
-            self.long_txn(&sender, caller, request).await?
+        let mut reservation = Reservation::new(budget);
+        let answer = if is_read_only(&request) {
+            // Boxed, so that the many transactions that write stay small.
+            Box::pin(self.read_txn(&sender, &caller, request, &mut reservation))
+                .await?
+                .map_err(TxnError::from)
         } else {
             let _slot = self.0.overload.request(&sender, bytes).await?;
-            self.member().txn(&caller, request).await
+            let answer = self.member().txn(&caller, request, &mut reservation).await;
+            if matches!(answer, Err(TxnError::Read(ReadError::Range(RangeError::TooLarge)))) {
+                return Err(APPLIED_WITHOUT_RESPONSE.into());
+            }
+            reservation = reserve_after_write(&sender, reservation, &answer).await?.reservation;
+            answer
         };
         watched.answered(&answer);
         self.0.usage.record(&sender.client, &key, || bytes);
-        self.respond(answer.map_err(status::txn)?)
+        Ok(Outgoing {
+            reservation,
+            range: None,
+        }
+        .attach(self.respond(answer.map_err(status::txn)?)?))
     }
 
     async fn compact(&self, request: Request<pb::CompactionRequest>) -> GrpcResult<pb::CompactionResponse> {
@@ -119,39 +151,76 @@ impl Kv for Api {
 const LARGE_TXN_BYTES: usize = 64 << 10;
 
 impl Api {
-    /// There are few slots for long reads, so a request waits for the quorum before it takes one.
-    async fn long_range(
+    async fn read_range(
         &self,
         sender: &Sender,
-        caller: Caller,
-        mut request: pb::RangeRequest,
-    ) -> Result<Result<pb::RangeResponse, ReadError>, Status> {
-        if !request.serializable {
-            if let Err(error) = self.member().barrier().await {
-                return Ok(Err(error));
-            }
-            request.serializable = true;
+        caller: &Caller,
+        request: &pb::RangeRequest,
+        reservation: &mut Reservation,
+    ) -> Result<(Result<pb::RangeResponse, ReadError>, Option<Box<DeferredRows>>), Status> {
+        if !is_long(request, || self.member().view()) {
+            let _slot = self.0.overload.short_read(sender, request.serializable).await?;
+            return Ok(self.member().range_within(caller, request, reservation).await);
         }
+        // There are few slots for long reads, so a request waits for the quorum before it takes one.
+        if !request.serializable
+            && let Err(error) = self.member().barrier().await
+        {
+            return Ok((Err(error), None));
+        }
+        let request = pb::RangeRequest {
+            serializable: true,
+            ..request.clone()
+        };
         let slot = self.0.overload.long_read(sender).await?;
-        let member = self.member().clone();
-        run_to_completion(slot, async move { member.range(&caller, request).await }).await
+        let (member, caller, mut moved) = (self.member().clone(), caller.clone(), std::mem::take(reservation));
+        let read = async move { (member.range_within(&caller, &request, &mut moved).await, moved) };
+        let (answer, returned) = run_to_completion(slot, Box::pin(read)).await?;
+        *reservation = returned;
+        Ok(answer)
     }
 
-    async fn long_txn(
+    /// If the response does not fit into the memory that is free, this waits for more and reads again.
+    async fn read_txn(
         &self,
         sender: &Sender,
-        caller: Caller,
+        caller: &Caller,
         request: pb::TxnRequest,
-    ) -> Result<Result<pb::TxnResponse, TxnError>, Status> {
+        reservation: &mut Reservation,
+    ) -> Result<Result<pb::TxnResponse, ReadError>, Status> {
+        let request = Arc::new(request);
+        let mut answer = self.read_txn_once(sender, caller, request.clone(), reservation).await?;
+        if matches!(answer, Err(ReadError::Range(RangeError::TooLarge))) {
+            reservation.restart_with_maximum(sender).await?;
+            answer = self.read_txn_once(sender, caller, request, reservation).await?;
+        }
+        reservation.resize(sender, reservation.used_bytes()).await?;
+        Ok(answer)
+    }
+
+    async fn read_txn_once(
+        &self,
+        sender: &Sender,
+        caller: &Caller,
+        request: Arc<pb::TxnRequest>,
+        reservation: &mut Reservation,
+    ) -> Result<Result<pb::TxnResponse, ReadError>, Status> {
+        if !is_long_txn(&request, || self.member().view()) {
+            let _slot = self.0.overload.request(sender, request.encoded_len()).await?;
+            return Ok(self.member().read_txn(caller, request, reservation).await);
+        }
         let mut ops = request.success.iter().chain(&request.failure);
         if ops.any(|op| !matches!(&op.request, Some(Operation::RequestRange(range)) if range.serializable))
             && let Err(error) = self.member().barrier().await
         {
-            return Ok(Err(error.into()));
+            return Ok(Err(error));
         }
         let slot = self.0.overload.long_read(sender).await?;
-        let member = self.member().clone();
-        run_to_completion(slot, async move { member.txn(&caller, request).await }).await
+        let (member, caller, mut moved) = (self.member().clone(), caller.clone(), std::mem::take(reservation));
+        let read = async move { (member.read_txn(&caller, request, &mut moved).await, moved) };
+        let (answer, returned) = run_to_completion(slot, read).await?;
+        *reservation = returned;
+        Ok(answer)
     }
 
     /// Returns the request and its encoded size if it is valid.
@@ -166,6 +235,23 @@ impl Api {
         let request = checked.map_err(|lost| Status::internal(lost.to_string()))??;
         Ok((request, bytes))
     }
+}
+
+/// Waits until the response to a write may be encoded. The caller holds its slot meanwhile, which slows further writes.
+async fn reserve_after_write<E>(
+    sender: &Sender,
+    mut reservation: Reservation,
+    answer: &Result<impl Message, E>,
+) -> Result<Outgoing, Status> {
+    let bytes = answer.as_ref().map_or(0, Message::encoded_len);
+    reservation
+        .resize(sender, bytes)
+        .await
+        .map_err(|_| APPLIED_WITHOUT_RESPONSE)?;
+    Ok(Outgoing {
+        reservation,
+        range: None,
+    })
 }
 
 /// Returns the first key that a transaction compares or accesses, for the usage statistics.

@@ -10,6 +10,7 @@ use taffrail_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use tonic::Status;
 
 use super::in_process_client::InProcessClient;
+use crate::overload::{Reservation, Transfer};
 use crate::status::{NO_CUSTOM_ORDER, NO_REVISION_FILTERS, WireError};
 
 /// The same initial size as in etcd (v3_server.go).
@@ -52,11 +53,19 @@ pub(crate) fn chunks(
         chunk_keys: FIRST_CHUNK_KEYS,
         sent_keys: 0,
         header: None,
+        sending: None,
+        is_finished: false,
     };
     futures::stream::unfold(Some(chunks), |chunks| async {
-        let mut chunks = chunks?;
+        let mut chunks = chunks.filter(|chunks| !chunks.is_finished)?;
         match chunks.next().await {
-            Ok(RangeChunk::Last(response)) => Some((Ok(wrap(response)), None)),
+            Ok(RangeChunk::Last(response)) => Some((
+                Ok(wrap(response)),
+                Some(RangeChunks {
+                    is_finished: true,
+                    ..chunks
+                }),
+            )),
             Ok(RangeChunk::More(response)) => Some((Ok(wrap(response)), Some(chunks))),
             Err(status) => Some((Err(status), None)),
         }
@@ -80,6 +89,9 @@ struct RangeChunks {
     sent_keys: i64,
     /// The header of the first chunk, which has the revision at which the stream started.
     header: Option<pb::ResponseHeader>,
+    /// Held until the transport asks for the next chunk.
+    sending: Option<(Option<Transfer>, Reservation)>,
+    is_finished: bool,
 }
 
 enum RangeChunk {
@@ -90,7 +102,12 @@ enum RangeChunk {
 impl RangeChunks {
     async fn next(&mut self) -> Result<RangeChunk, Status> {
         self.request.limit = self.next_limit();
-        let found = self.client.range(self.request.clone()).await?;
+        if let Some((Some(transfer), reservation)) = self.sending.take() {
+            transfer.advance(reservation.used_bytes());
+        }
+        let (found, reservation) = self.client.first_rows(self.request.clone()).await?;
+        self.sending = Some((reservation.transfer(), reservation));
+        self.chunk_keys = self.chunk_keys.min(found.kvs.len().max(1) as i64);
         let count = self.sent_keys + found.count;
         self.sent_keys += found.kvs.len() as i64;
         let header = *self.header.get_or_insert(found.header.unwrap_or_default());

@@ -77,6 +77,6 @@ fn etcd_error(error: RangeError) -> anyhow::Error {
     match error {
         RangeError::Compacted(_) => anyhow!("mvcc: required revision has been compacted"),
         RangeError::FutureRevision(_) => anyhow!("mvcc: required revision is a future revision"),
-        RangeError::Failure(failure) => failure.into(),
+        other => other.into(),
     }
 }

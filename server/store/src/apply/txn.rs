@@ -9,8 +9,8 @@ use taffrail_proto::mvccpb::Event;
 
 use super::txn_reads::{self, UnreadRange, UnreadTxn};
 use super::{EntryOutcome, compare, header, kv};
-use crate::mvcc::{self, Change, Current, Writer};
-use crate::{ApplyError, RangeError, Response, StoreFailure, View};
+use crate::mvcc::{self, Change, Current, KeysAt, Writer};
+use crate::{Allowance, ApplyError, RangeError, Response, StoreFailure, Unlimited, View};
 
 /// A transaction with its branches chosen.
 struct ChosenBranches<'a> {
@@ -91,7 +91,7 @@ fn check(writer: &Writer, path: &ChosenBranches<'_>) -> Result<Result<(), ApplyE
                 Ok(()) => Ok(()),
                 Err(RangeError::Compacted(why)) => Err(why.into()),
                 Err(RangeError::FutureRevision(why)) => Err(why.into()),
-                Err(RangeError::Failure(why)) => return Err(why),
+                Err(other) => return Err(failure_of(other)),
             },
             TxnStep::Put(put) => kv::check_put(writer, put)?,
             TxnStep::Txn(nested) => check(writer, nested)?,
@@ -140,7 +140,9 @@ fn range_in(
 ) -> Result<RangeResponse, StoreFailure> {
     let newest = change.revision();
     let Some(unread) = unread else {
-        return mvcc::range(writer.current(), request, newest, newest);
+        return KeysAt::new(writer.current(), newest, newest)
+            .range(request, &mut Unlimited)
+            .map_err(failure_of);
     };
     unread.push(UnreadRange {
         request: request.clone(),
@@ -150,11 +152,23 @@ fn range_in(
     Ok(RangeResponse::default())
 }
 
+/// A range at a checked revision and without a memory limit can fail only in the engine.
+fn failure_of(error: RangeError) -> StoreFailure {
+    match error {
+        RangeError::Failure(failure) => failure,
+        other => std::io::Error::other(other).into(),
+    }
+}
+
 /// Runs a transaction without writes on a view.
-pub(crate) fn read_txn(view: &View, request: &TxnRequest) -> Result<TxnResponse, RangeError> {
+pub(crate) fn read_txn(
+    view: &View,
+    request: &TxnRequest,
+    allowance: &mut dyn Allowance,
+) -> Result<TxnResponse, RangeError> {
     let path = decide(view.current(), request)?;
     check_reads(view, &path)?;
-    let mut response = run_reads(view, &path)?;
+    let mut response = run_reads(view, &path, allowance)?;
     response.header = header(view.revision());
     Ok(response)
 }
@@ -167,11 +181,11 @@ fn check_reads(view: &View, path: &ChosenBranches<'_>) -> Result<(), RangeError>
     })
 }
 
-fn run_reads(view: &View, path: &ChosenBranches<'_>) -> Result<TxnResponse, RangeError> {
+fn run_reads(view: &View, path: &ChosenBranches<'_>, allowance: &mut dyn Allowance) -> Result<TxnResponse, RangeError> {
     let responses = path.steps.iter().map(|step| {
         let response = match step {
-            TxnStep::Range(range) => Some(OpResponse::ResponseRange(view.range(range)?)),
-            TxnStep::Txn(nested) => Some(OpResponse::ResponseTxn(run_reads(view, nested)?)),
+            TxnStep::Range(range) => Some(OpResponse::ResponseRange(view.query(range, allowance, false)?.0)),
+            TxnStep::Txn(nested) => Some(OpResponse::ResponseTxn(run_reads(view, nested, allowance)?)),
             TxnStep::Put(_) | TxnStep::DeleteRange(_) | TxnStep::Nothing => None,
         };
         Ok(ResponseOp { response })

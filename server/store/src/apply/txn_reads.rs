@@ -12,10 +12,10 @@ use taffrail_proto::mvccpb::Event;
 use taffrail_proto::mvccpb::event::EventType;
 
 use super::header;
-use crate::mvcc::{self, Current, KeyCounts, KeyRange, Overlay};
+use crate::mvcc::{Current, KeyCounts, KeyRange, KeysAt, Overlay};
 use crate::pinned::Pinned;
 use crate::schema::record::Record;
-use crate::{Revision, StoreFailure};
+use crate::{Allowance, RangeError, Revision, StoreFailure};
 
 /// What the apply thread reads for one transaction: about a millisecond's worth.
 const SHORT_RANGES_MAX: usize = 16;
@@ -69,7 +69,7 @@ impl UnreadTxn {
     }
 
     /// Returns the complete answer. Blocks for as long as the ranges take.
-    pub fn read(self) -> Result<TxnResponse, StoreFailure> {
+    pub fn read(self, allowance: &mut dyn Allowance) -> Result<TxnResponse, RangeError> {
         let Self {
             before,
             changes,
@@ -84,14 +84,14 @@ impl UnreadTxn {
             added = range.changes;
             let UnreadRange { request, newest, .. } = range;
             *answer = if request.revision > 0 {
-                mvcc::range(before.current(), &request, request.revision, before.state.row.revision)?
+                KeysAt::new(before.current(), request.revision, before.state.row.revision).range(&request, allowance)?
             } else {
                 let current = Current {
                     overlay: Some(&overlay),
                     counts: &counts,
                     ..before.current()
                 };
-                mvcc::range(current, &request, newest, newest)?
+                KeysAt::new(current, newest, newest).range(&request, allowance)?
             };
             answer.header = header(newest);
         }

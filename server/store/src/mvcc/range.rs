@@ -1,4 +1,4 @@
-//! etcd's Range request: filters, sorting, limit and count.
+//! etcd's Range request: filters, limit and count. Memory follows the result, not the rows that are scanned.
 
 use bytes::Bytes;
 use taffrail_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -7,8 +7,11 @@ use taffrail_proto::mvccpb::KeyValue;
 
 use super::current::Keyed;
 use super::past_state::PastState;
+use super::range_cursor::{RangeCursor, Remaining, RowSizes};
+use super::range_sort::{self, is_sorted};
 use super::{Current, KeyRange};
-use crate::{Compacted, FutureRevision, RangeError, StoreFailure};
+use crate::schema::record::Record;
+use crate::{Allowance, Compacted, FutureRevision, RangeError, StoreFailure};
 
 /// Returns the revision to read. 0 and below mean the newest.
 pub(crate) fn check_revision(requested: i64, current: i64, floor: i64) -> Result<i64, RangeError> {
@@ -40,57 +43,124 @@ pub(crate) fn range_in_txn(requested: i64, current: i64, floor: i64) -> Result<(
     }
 }
 
-/// Answers at `revision`, which must have been checked. `newest` is the newest revision of `current`.
-pub(crate) fn range(
-    current: Current<'_>,
-    request: &RangeRequest,
-    revision: i64,
-    newest: i64,
-) -> Result<RangeResponse, StoreFailure> {
-    let rows = KeysAt {
-        current,
-        old: (revision < newest).then_some(PastState { current, revision }),
-    };
-    let keys = KeyRange::new(&request.key, &request.range_end);
-    let header = Some(ResponseHeader {
-        revision: newest,
-        ..ResponseHeader::default()
-    });
-    if request.count_only {
-        let count = rows.count(&keys)? as i64;
-        return Ok(RangeResponse {
-            header,
-            count,
-            ..RangeResponse::default()
-        });
+/// A request, and the state from which it is answered.
+#[derive(Clone, Copy)]
+pub(crate) struct RangeQuery<'a> {
+    pub(crate) state: KeysAt<'a>,
+    pub(crate) request: &'a RangeRequest,
+    /// Whether rows that exceed the allowance are left to a cursor, instead of failing the request.
+    pub(crate) may_defer: bool,
+}
+
+/// The rows of a result. Either `kvs` has all of them, or `cursor` does.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub(super) kvs: Vec<KeyValue>,
+    pub(super) cursor: Option<RangeCursor>,
+    pub(super) more: bool,
+    /// Known only if the whole range was read.
+    pub(super) count: Option<u64>,
+}
+
+impl<'a> RangeQuery<'a> {
+    pub(crate) fn run(self, allowance: &mut dyn Allowance) -> Result<(RangeResponse, Option<RangeCursor>), RangeError> {
+        let keys = KeyRange::new(&self.request.key, &self.request.range_end);
+        let selection = if self.request.count_only {
+            Selection::default()
+        } else if is_sorted(self.request) {
+            range_sort::select(self, &keys, allowance)?
+        } else {
+            self.select_in_key_order(&keys, allowance)?
+        };
+        let response = RangeResponse {
+            header: Some(ResponseHeader {
+                revision: self.state.newest,
+                ..ResponseHeader::default()
+            }),
+            kvs: selection.kvs,
+            more: selection.more,
+            count: selection.count.map_or_else(|| self.state.count(&keys), Ok)? as i64,
+        };
+        Ok((response, selection.cursor))
     }
-    let fetched = rows.fetch(request, &keys)?;
-    let (kvs, more) = shape(request, fetched.kvs);
-    let count = match fetched.count {
-        Some(count) => count,
-        None => rows.count(&keys)?,
-    };
-    Ok(RangeResponse {
-        header,
-        kvs,
-        more,
-        count: count as i64,
-    })
+
+    /// Once the allowance is exhausted, the remaining rows are only measured.
+    fn select_in_key_order(self, keys: &KeyRange, allowance: &mut dyn Allowance) -> Result<Selection, RangeError> {
+        let (mut kvs, mut sizes, mut scanned, mut more) = (Some(Vec::new()), RowSizes::default(), 0, false);
+        for row in self.state.scan(keys) {
+            let (key, record) = row?;
+            scanned += 1;
+            if !passes_filters(self.request, &record) {
+                continue;
+            }
+            if Some(sizes.rows + 1) == fetch_max(self.request.limit) {
+                more = true;
+                break;
+            }
+            let kv = result_row(self.request, key, record);
+            sizes.add(&kv);
+            match &mut kvs {
+                Some(kvs) if allowance.try_take(memory_bytes(&kv)) => kvs.push(kv),
+                _ if self.may_defer => kvs = None,
+                _ => return Err(RangeError::TooLarge),
+            }
+        }
+        Ok(Selection {
+            cursor: kvs
+                .is_none()
+                .then(|| RangeCursor::new(self.request, sizes, Remaining::Range(keys.clone()))),
+            kvs: kvs.unwrap_or_default(),
+            more,
+            count: (!more).then_some(scanned),
+        })
+    }
+
+    /// Returns the rows that a sort must see, and how many of them at most. As in etcd, a sort target without an order
+    /// sorts only the first rows.
+    pub(super) fn rows_to_sort(self, keys: &KeyRange) -> (Box<dyn Iterator<Item = Keyed> + 'a>, Option<usize>) {
+        let rows_max = fetch_max(self.request.limit);
+        if wants_last_keys(self.request)
+            && self.state.old.is_none()
+            && let Some(rows) = self.state.current.scan_back(keys)
+        {
+            return (Box::new(rows), rows_max);
+        }
+        (
+            self.state.scan(keys),
+            rows_max.filter(|_| is_in_stored_order(self.request)),
+        )
+    }
 }
 
 /// The keys at one revision.
-struct KeysAt<'a> {
+#[derive(Clone, Copy)]
+pub(crate) struct KeysAt<'a> {
     current: Current<'a>,
     old: Option<PastState<'a>>,
-}
-
-struct Fetched {
-    kvs: Vec<KeyValue>,
-    /// Known only if the whole range was read.
-    count: Option<u64>,
+    newest: i64,
 }
 
 impl<'a> KeysAt<'a> {
+    /// `revision` must have been checked. `newest` is the newest revision of `current`.
+    pub(crate) fn new(current: Current<'a>, revision: i64, newest: i64) -> Self {
+        let old = (revision < newest).then_some(PastState { current, revision });
+        Self { current, old, newest }
+    }
+
+    /// Returns the complete response, or fails if it exceeds the allowance.
+    pub(crate) fn range(
+        self,
+        request: &RangeRequest,
+        allowance: &mut dyn Allowance,
+    ) -> Result<RangeResponse, RangeError> {
+        let query = RangeQuery {
+            state: self,
+            request,
+            may_defer: false,
+        };
+        Ok(query.run(allowance)?.0)
+    }
+
     fn count(&self, keys: &KeyRange) -> Result<u64, StoreFailure> {
         let count = self.current.count(keys)?;
         match &self.old {
@@ -99,27 +169,11 @@ impl<'a> KeysAt<'a> {
         }
     }
 
-    fn scan(&self, keys: &KeyRange) -> Box<dyn Iterator<Item = Keyed> + 'a> {
+    pub(super) fn scan(&self, keys: &KeyRange) -> Box<dyn Iterator<Item = Keyed> + 'a> {
         match &self.old {
             Some(old) => old.scan(keys),
             None => self.current.scan(keys),
         }
-    }
-
-    fn fetch(&self, request: &RangeRequest, keys: &KeyRange) -> Result<Fetched, StoreFailure> {
-        if wants_last_keys(request)
-            && self.old.is_none()
-            && let Some(rows) = self.current.scan_back(keys)
-        {
-            return collect(rows, fetch_max(request.limit), request.keys_only);
-        }
-        let rows_max = if is_in_stored_order(request) {
-            fetch_max(request.limit)
-        } else {
-            None
-        };
-        let keys_only = request.keys_only && request.sort_target() != SortTarget::Value;
-        collect(self.scan(keys), rows_max, keys_only)
     }
 }
 
@@ -135,28 +189,33 @@ pub(crate) fn reads_at_most(request: &RangeRequest, rows: usize) -> bool {
 }
 
 /// One more row than requested shows whether there are more.
-fn fetch_max(limit: i64) -> Option<usize> {
+pub(super) fn fetch_max(limit: i64) -> Option<usize> {
     (limit > 0).then(|| usize::try_from(limit).unwrap_or(usize::MAX).saturating_add(1))
 }
 
-fn collect(
-    rows: impl Iterator<Item = Keyed>,
-    rows_max: Option<usize>,
-    keys_only: bool,
-) -> Result<Fetched, StoreFailure> {
-    let rows_max = rows_max.unwrap_or(usize::MAX);
-    let mut kvs = Vec::new();
-    for row in rows.take(rows_max) {
-        let (key, record) = row?;
-        let mut kv = record.key_value(key);
-        if keys_only {
-            // The lease stays, as until etcd 3.6. Vitess recognizes its locks by it.
-            kv.value = Bytes::new();
-        }
-        kvs.push(kv);
+/// A stored key or value is a slice of the engine's block and keeps all of it in memory. So it is copied, unless the
+/// result contains its neighbours too.
+pub(super) fn result_row(request: &RangeRequest, key: Bytes, record: Record) -> KeyValue {
+    if request.keys_only {
+        without_value(&key, record)
+    } else if has_filters(request) || is_sorted(request) {
+        record.copied().key_value(Bytes::copy_from_slice(&key))
+    } else {
+        record.key_value(key)
     }
-    let count = (kvs.len() < rows_max).then_some(kvs.len() as u64);
-    Ok(Fetched { kvs, count })
+}
+
+/// The lease stays, as until etcd 3.6. Vitess recognizes its locks by it.
+pub(super) fn without_value(key: &[u8], record: Record) -> KeyValue {
+    KeyValue {
+        value: Bytes::new(),
+        ..record.key_value(Bytes::copy_from_slice(key))
+    }
+}
+
+/// Includes the spare capacity of a growing vector.
+pub(super) fn memory_bytes(kv: &KeyValue) -> usize {
+    2 * size_of::<KeyValue>() + kv.key.len() + kv.value.len()
 }
 
 /// Returns whether the request wants the last keys of a range, which can be read from its end.
@@ -177,49 +236,17 @@ fn has_filters(request: &RangeRequest) -> bool {
         || request.max_create_revision != 0
 }
 
-/// Filters, sorts and truncates to the limit. Returns whether something was cut off.
-fn shape(request: &RangeRequest, mut kvs: Vec<KeyValue>) -> (Vec<KeyValue>, bool) {
+pub(super) fn passes_filters(request: &RangeRequest, record: &Record) -> bool {
     let within = |revision: i64, min: i64, max: i64| (min == 0 || revision >= min) && (max == 0 || revision <= max);
-    kvs.retain(|kv| {
-        within(kv.mod_revision, request.min_mod_revision, request.max_mod_revision)
-            && within(
-                kv.create_revision,
-                request.min_create_revision,
-                request.max_create_revision,
-            )
-    });
-    sort(request, &mut kvs);
-    let limit = usize::try_from(request.limit).unwrap_or(0);
-    let more = limit > 0 && kvs.len() > limit;
-    if more {
-        kvs.truncate(limit);
-    }
-    if request.keys_only {
-        kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
-    }
-    (kvs, more)
-}
-
-/// Keys that compare as equal stay in key order.
-fn sort(request: &RangeRequest, kvs: &mut [KeyValue]) {
-    let target = request.sort_target();
-    let order = match request.sort_order() {
-        SortOrder::None if target != SortTarget::Key => SortOrder::Ascend,
-        order => order,
-    };
-    let by = |a: &KeyValue, b: &KeyValue| match target {
-        SortTarget::Key => a.key.cmp(&b.key),
-        SortTarget::Version => a.version.cmp(&b.version),
-        SortTarget::Create => a.create_revision.cmp(&b.create_revision),
-        SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-        SortTarget::Value => a.value.cmp(&b.value),
-    };
-    match order {
-        SortOrder::None => {}
-        SortOrder::Ascend if target == SortTarget::Key => {}
-        SortOrder::Ascend => kvs.sort_by(by),
-        SortOrder::Descend => kvs.sort_by(|a, b| by(b, a)),
-    }
+    within(
+        record.mod_revision(),
+        request.min_mod_revision,
+        request.max_mod_revision,
+    ) && within(
+        record.create_revision(),
+        request.min_create_revision,
+        request.max_create_revision,
+    )
 }
 
 #[cfg(test)]

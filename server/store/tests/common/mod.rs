@@ -84,7 +84,12 @@ impl Fixture {
         let mut applied = self.applier.apply(&entries).expect("entries apply");
         for Applied { answer, .. } in &mut applied {
             if let Ok(Response::UnreadTxn(unread)) = answer {
-                *answer = Ok(Response::Txn(unread.clone().read().expect("ranges are readable")));
+                *answer = Ok(Response::Txn(
+                    unread
+                        .clone()
+                        .read(&mut taffrail_store::Unlimited)
+                        .expect("ranges are readable"),
+                ));
             }
         }
         applied

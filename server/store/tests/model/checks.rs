@@ -61,6 +61,7 @@ fn check_range(fixture: &Fixture, model: &Model, request: &RangeRequest) {
     match fixture.view().range(request) {
         Ok(response) => {
             assert!(at >= model.floor && at <= model.revision, "{request:?}");
+            check_deferred(fixture, request, &response);
             assert_eq!(
                 response,
                 model.history.range(request, at, model.revision),
@@ -69,7 +70,28 @@ fn check_range(fixture: &Fixture, model: &Model, request: &RangeRequest) {
         }
         Err(RangeError::Compacted(_)) => assert!(at < model.floor, "{request:?}"),
         Err(RangeError::FutureRevision(_)) => assert!(at > model.revision, "{request:?}"),
-        Err(RangeError::Failure(why)) => panic!("{why}"),
+        Err(why) => panic!("{why}"),
+    }
+}
+
+/// With little memory, the same rows arrive in batches and have the announced size. Only a sort may be refused.
+fn check_deferred(fixture: &Fixture, request: &RangeRequest, expected: &taffrail_proto::etcdserverpb::RangeResponse) {
+    use prost::Message;
+    let mut allowance = expected.encoded_len() * 37 % 600;
+    match fixture.view().range_within(request, &mut allowance) {
+        Ok((response, None)) => assert_eq!(&response, expected, "{request:?}"),
+        Ok((mut response, Some(mut rows))) => {
+            assert_eq!(
+                response.encoded_len() + rows.sizes().encoded_bytes,
+                expected.encoded_len()
+            );
+            while !rows.is_finished() {
+                response.kvs.extend(rows.next_batch(400).expect("the state is pinned"));
+            }
+            assert_eq!(&response, expected, "{request:?}");
+        }
+        Err(RangeError::TooLarge) => assert!(request.sort_target != 0 || request.sort_order == 2, "{request:?}"),
+        Err(why) => panic!("{why}"),
     }
 }
 
