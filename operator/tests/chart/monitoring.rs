@@ -16,7 +16,9 @@ const OURS: [&str; 5] = ["etcd_", "grpc_", "taffrail_", "process_", "os_"];
 const LABELS: [&str; 4] = ["grpc_code", "grpc_type", "grpc_method", "grpc_service"];
 /// Exported only by clusters with several voters, only by Taffrail, or only by etcd 3.7 and later. e2e/promtool checks
 /// them against running members.
-const OF_MEMBERS: [&str; 6] = [
+const OF_MEMBERS: [&str; 8] = [
+    "taffrail_split_brain",
+    "taffrail_removed_peer_requests_total",
     "etcd_network_peer_sent_failures_total",
     "etcd_network_peer_sent_bytes_total",
     "etcd_network_peer_round_trip_time_seconds",
