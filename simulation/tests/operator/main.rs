@@ -175,10 +175,12 @@ fn is_as_declared(world: &World) -> bool {
         ready_pods,
         members,
         claims,
+        claims_kept,
         phases,
         ..
     } = Summary::of(world);
-    [voters, pods, ready_pods, members, claims]
+    // The volume of a removed member may be kept for a day.
+    [voters, pods, ready_pods, members, claims - claims_kept]
         .iter()
         .all(|count| replicas == count)
         && learners == 0
