@@ -45,9 +45,8 @@ impl MemoryLimit {
         usize::try_from(self.bytes / BYTES_PER_TXN_PART).unwrap_or(usize::MAX)
     }
 
-    /// The store uses at most three eighths of the memory: there are two memtables of this size, and two more while these are
-    /// written to tables. More than the defaults brings no benefit. The engine keeps the size of memtables from when the
-    /// data directory was created.
+    /// The store uses at most three eighths of the memory: two caches, two memtables, and two more while those are
+    /// flushed. More than the defaults brings no benefit.
     pub fn store_options(self) -> Options {
         let most = Options::default();
         Options {

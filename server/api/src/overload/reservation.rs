@@ -1,5 +1,5 @@
 //! The part of the byte budget that one request or response holds. It holds nothing while it waits for more, so
-//! reservations cannot deadlock.
+//! two reservations do not wait for each other.
 
 use taffrail_member::Allowance;
 
