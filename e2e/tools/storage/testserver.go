@@ -5,11 +5,13 @@ package testserver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -34,13 +36,22 @@ func NewTestConfig(t testing.TB) *embed.Config {
 	return config
 }
 
+// freeAddress reserves a port until the end of the test. The socket is bound but does not listen, so Linux lets the member
+// bind the port too, and assigns it to nobody else.
 func freeAddress(t testing.TB) url.URL {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	check := func(err error) {
+		if err != nil {
+			t.Fatalf("cannot reserve a port: %v", err)
+		}
 	}
-	defer listener.Close()
-	return url.URL{Scheme: "http", Host: listener.Addr().String()}
+	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	check(err)
+	t.Cleanup(func() { syscall.Close(socket) })
+	check(syscall.Bind(socket, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	check(syscall.SetsockoptInt(socket, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1))
+	bound, err := syscall.Getsockname(socket)
+	check(err)
+	return url.URL{Scheme: "http", Host: fmt.Sprintf("127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port)}
 }
 
 // RunEtcd starts a member until the end of the test, and connects a client to it.
