@@ -10,6 +10,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
+use crate::engine::BLOBS_FOLDER;
 use crate::engine::journal::{is_journal, written_bytes};
 use crate::state_dir::StateDir;
 use crate::{Applied, Applier, CutJournal, Entry, OpenError, Options, Store, StoreFailure};
@@ -130,7 +131,9 @@ fn copy_files(from: &Path, into: &Path) -> io::Result<()> {
 
 pub(crate) fn mirror_engine(from: &Path, into: &Path) -> io::Result<()> {
     fs::create_dir_all(into)?;
-    let are_tables = from.file_name().is_some_and(|name| name == TABLES);
+    let are_tables = from
+        .file_name()
+        .is_some_and(|name| name == TABLES || name == BLOBS_FOLDER);
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (path, copied) = (entry.path(), into.join(entry.file_name()));

@@ -23,7 +23,7 @@ use crate::{CutJournal, DiskCheck, OpenError, Position, StoreFailure};
 pub struct Options {
     /// Block cache, shared by all keyspaces.
     pub cache_bytes: u64,
-    /// Memtable size of `current`, and the most for other keyspaces.
+    /// Memtable size of `current` and `values` together, and the most for other keyspaces.
     pub memtable_bytes: u64,
     /// Cache of recently written records in the applier.
     pub recent_records_bytes: u64,
@@ -34,6 +34,8 @@ pub struct Options {
     pub open_tables_max: usize,
     /// Memory in which a backup, a hash or a restore sorts. More data is sorted on disk.
     pub sort_bytes: usize,
+    /// Whether a new store keeps large values apart from their keys. An existing one keeps its format.
+    pub separates_values: bool,
 }
 
 impl Default for Options {
@@ -45,6 +47,7 @@ impl Default for Options {
             unwritten_history_bytes: 2 << 20,
             open_tables_max: 256,
             sort_bytes: 64 << 20,
+            separates_values: true,
         }
     }
 }
@@ -78,17 +81,21 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn open(dir: &Path, options: &Options) -> Result<Self, OpenError> {
         std::fs::create_dir_all(dir).map_err(StoreFailure::from)?;
-        let folder = format::check(dir)?;
+        let format = format::check(dir, options.separates_values)?;
+        let options = Options {
+            separates_values: format.separates_values,
+            ..options.clone()
+        };
         let state_dir = StateDir::newest(dir).map_err(StoreFailure::from)?;
         let path = state_dir.path();
-        completeness::check(&path, folder)?;
-        let engine = Engine::open(state_dir, options)?;
+        completeness::check(&path, format.location)?;
+        let engine = Engine::open(state_dir, &options)?;
         completeness::mark(&path)?;
         engine.state_dir.remove_others().map_err(StoreFailure::from)?;
         let pinned = Pinned::read(engine).map_err(|why| open_error(dir, why))?;
         Ok(Self {
             dir: dir.to_path_buf(),
-            options: options.clone(),
+            options,
             newest: ArcSwap::from_pointee(pinned),
             pages: PagedStates::default(),
             deferred: DeferredStates::default(),
@@ -250,7 +257,11 @@ impl Store {
         batch.insert(&engine.history, unread, &history::value(0)[..]);
         batch.commit()?;
         // Old tables and journals are released when memtables are written.
-        for keyspace in [&engine.history, &engine.current, &engine.system] {
+        for keyspace in engine
+            .values
+            .iter()
+            .chain([&engine.history, &engine.current, &engine.system])
+        {
             engine.flush(keyspace)?;
         }
         Ok(floor_bytes.saturating_sub(before))
@@ -340,6 +351,7 @@ impl Store {
             engine.check_room(keyspace.disk_space())?;
             engine.merger.merge_all(keyspace)?;
         }
+        engine.reclaim_values()?;
         Ok(engine.database.persist(PersistMode::SyncAll)?)
     }
 

@@ -77,7 +77,28 @@ fn journals_are_deleted_even_if_no_old_version_is_left() {
     for number in 0..150 {
         put_large(&mut fixture, format!("new {number}"));
     }
-    // The engine's workers delete journals after they have written a table.
+    wait_for_few_journals(&fixture);
+}
+
+#[test]
+fn journals_are_deleted_even_if_no_large_value_is_left() {
+    let mut fixture = Fixture::new();
+    // This key is not separated from its value, so it fills journals without a write to `values`.
+    let ballast = |mib| vec![put("\0", &"x".repeat(1 << 20)); mib];
+    let large = put("large", &"x".repeat(2_000));
+    fixture.apply(large);
+    fixture.apply_all(&[ballast(65), vec![delete("large", "")]].concat());
+    fixture.store.reclaim().unwrap();
+    for _ in 0..3 {
+        fixture.apply_all(&ballast(65));
+        fixture.compact(fixture.view().revision());
+        fixture.store.clean().unwrap();
+    }
+    wait_for_few_journals(&fixture);
+}
+
+/// The engine's workers delete journals after they have written a table.
+fn wait_for_few_journals(fixture: &Fixture) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while journals(fixture.path()) > 2 {
         assert!(Instant::now() < deadline, "{} journals", journals(fixture.path()));

@@ -42,7 +42,7 @@ impl History {
         for number in 0..12 {
             self.apply(put(
                 &format!("{prefix}{}", number % 4),
-                &format!("{:04}", self.fixture.index),
+                &format!("{:04}", self.fixture.index).repeat(1 + number % 2 * 300),
             ));
         }
         self
@@ -110,14 +110,14 @@ fn files_of_different_moments_yield_no_mixed_state() {
     for (base, index) in &history.moments {
         assert_eq!(history.salvage(base.path(), "intact"), *index);
         for (other, other_index) in history.moments.iter().filter(|(_, other)| other != index) {
-            for keyspaces in 1..16 {
+            for keyspaces in 1..32 {
                 let mixed = copy_of(base.path());
-                for id in (1..=4).filter(|id| keyspaces >> (id - 1) & 1 == 1) {
+                for id in (1..=5).filter(|id| keyspaces >> (id - 1) & 1 == 1) {
                     replace(&format!("engine/keyspaces/{id}"), other, &mixed);
                 }
                 history.salvage(
                     mixed.path(),
-                    &format!("entry {index} with keyspaces {keyspaces:04b} of entry {other_index}"),
+                    &format!("entry {index} with keyspaces {keyspaces:05b} of entry {other_index}"),
                 );
             }
         }

@@ -267,7 +267,7 @@ fn a_crash_leaves_one_state_or_the_other() {
     }
     assert_eq!(told(&target.after_crash().view()), old, "while it comes");
     let received = incoming.finish().expect("it is readable");
-    std::fs::write(target.path().join("format"), "3\n").expect("it is readable");
+    std::fs::write(target.path().join("format"), "5\n").expect("it is readable");
     let crashed = target.after_crash();
     assert_eq!(
         (told(&crashed.view()), folder(&crashed).len()),

@@ -22,15 +22,21 @@ pub(super) fn all_hold(current: Current<'_>, compares: &[Compare]) -> Result<boo
 /// Every key in the range must satisfy the condition. If the range has no keys, a comparison of values fails, and in
 /// all others the key's side counts as zero.
 fn holds(current: Current<'_>, compare: &Compare) -> Result<bool, StoreFailure> {
-    let mut any = false;
-    for found in current.scan(&KeyRange::new(&compare.key, &compare.range_end)) {
-        let (_, record) = found?;
+    let of_value = compare.target == CompareTarget::Value as i32;
+    let (mut any, mut load) = (false, current.loader());
+    for found in current.heads(&KeyRange::new(&compare.key, &compare.range_end)) {
+        let (key, head) = found?;
+        let kv = if of_value {
+            load(&key, head)?.key_value(key)
+        } else {
+            head.without_value(&[])
+        };
         any = true;
-        if !satisfies(compare, &record.key_value(Bytes::new())) {
+        if !satisfies(compare, &kv) {
             return Ok(false);
         }
     }
-    let of_value = compare.target == CompareTarget::Value as i32;
+
     Ok(any || (!of_value && satisfies(compare, &KeyValue::default())))
 }
 

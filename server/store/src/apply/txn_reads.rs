@@ -28,7 +28,7 @@ pub(super) fn are_short(current: Current<'_>, ranges: &[&RangeRequest]) -> Resul
         return Ok(false);
     }
     let spans = ranges.iter().filter(|range| !range.range_end.is_empty());
-    let rows = spans.flat_map(|range| current.scan(&KeyRange::new(&range.key, &range.range_end)));
+    let rows = spans.flat_map(|range| current.heads(&KeyRange::new(&range.key, &range.range_end)));
     let mut bytes = 0;
     for (number, row) in rows.enumerate() {
         bytes += row?.1.value_len();

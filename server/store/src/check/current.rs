@@ -4,6 +4,7 @@
 use super::CheckReport;
 use crate::mvcc::{ChunkIndex, version_bytes};
 use crate::pinned::Pinned;
+use crate::schema::head::Head;
 use crate::schema::log::{ChangeKind, LogRow};
 use crate::schema::record::Record;
 use crate::schema::{attachment, chunk, revision};
@@ -13,6 +14,7 @@ const CURRENT: &str = "current";
 
 pub(super) fn check(pinned: &Pinned, view: &View, report: &mut CheckReport) -> Result<(), StoreFailure> {
     let (mut bytes, mut chunk, mut chunk_keys) = (0, ChunkIndex::default(), 0);
+    let mut load = pinned.current().loader();
     for row in pinned.snapshot.iter(&pinned.engine.current) {
         let (key, raw) = row?;
         report.keys += 1;
@@ -22,7 +24,7 @@ pub(super) fn check(pinned: &Pinned, view: &View, report: &mut CheckReport) -> R
             (chunk, chunk_keys) = (of, 0);
         }
         chunk_keys += 1;
-        match Record::parse(raw) {
+        match Head::parse(raw).and_then(|head| load(&key, head)) {
             Ok(record) => {
                 bytes += version_bytes(&key, &record);
                 compare(pinned, view, &key, &record, report)?;

@@ -4,8 +4,8 @@
 use super::CheckReport;
 use crate::mvcc::{delete_bytes, version_bytes};
 use crate::pinned::Pinned;
+use crate::schema::head::Head;
 use crate::schema::log::{ChangeKind, LogRow};
-use crate::schema::record::Record;
 use crate::schema::{revision, state};
 use crate::{EventsError, StoreFailure, View};
 
@@ -69,7 +69,7 @@ fn bytes(row: &LogRow) -> u64 {
 
 fn is_older_than(pinned: &Pinned, row: &LogRow, deleted: i64) -> Result<bool, StoreFailure> {
     let stored = pinned.snapshot.get(&pinned.engine.current, &row.key)?;
-    let record = stored.and_then(|raw| Record::parse(raw).ok());
+    let record = stored.and_then(|raw| Head::parse(raw).ok());
     Ok(record.is_some_and(|record| record.mod_revision() < deleted))
 }
 

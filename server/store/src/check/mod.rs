@@ -21,7 +21,7 @@ const FINDINGS_KEPT_MAX: usize = 100;
 /// One inconsistency.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Finding {
-    /// `current`, `log`, `history`, `system`, or `engine` for the engine's own files.
+    /// `current`, `values`, `log`, `history`, `system`, or `engine` for the engine's own files.
     pub keyspace: &'static str,
     /// The stored key that the finding is about, if any.
     pub key: Option<Vec<u8>>,

@@ -2,7 +2,7 @@
 
 use super::CheckReport;
 use crate::pinned::Pinned;
-use crate::schema::record::Record;
+use crate::schema::head::Head;
 use crate::schema::{
     alarm, attachment, attributes, auth, chunk, cleaned, complete, damaged, installed, lease, membership, state, tag,
 };
@@ -77,7 +77,7 @@ pub(super) fn check_leases(pinned: &Pinned, view: &View, report: &mut CheckRepor
             report.damage(SYSTEM, &row_key, format!("lease {lease:x} does not exist"));
         }
         let stored = pinned.snapshot.get(&pinned.engine.current, key)?;
-        let record = stored.and_then(|raw| Record::parse(raw).ok());
+        let record = stored.and_then(|raw| Head::parse(raw).ok());
         if record.is_none_or(|record| record.lease() != lease) {
             report.damage(SYSTEM, &row_key, format!("the key is not one of lease {lease:x}"));
         }

@@ -21,7 +21,8 @@ pub(super) fn check(pinned: &Pinned, _: &View, report: &mut CheckReport) -> Resu
         ("history", &engine.history),
         ("system", &engine.system),
     ];
-    for (name, keyspace) in keyspaces {
+    let values = engine.values.iter().map(|values| ("values", values));
+    for (name, keyspace) in keyspaces.into_iter().chain(values) {
         for_each_table(keyspace, |path, recorded| {
             report.tables += 1;
             report.table_bytes += fs::metadata(path)?.len();

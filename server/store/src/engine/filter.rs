@@ -1,16 +1,19 @@
-//! The compaction filter: drops compacted history, and aborts a merge if the disk fills up or the store closes.
+//! The compaction filter: drops compacted history, moves values out of stale blob files, and aborts a merge if the disk
+//! fills up or the store closes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
 
+use super::garbage::MovedKeys;
 use super::room::MergeGate;
-use super::{HISTORY, LOG};
+use super::{HISTORY, LOG, VALUES};
 use crate::schema::{history, revision};
 
 /// A merge checks the disk again after this many bytes.
 const CHECK_BYTES: u64 = 1 << 20;
+const POINTER_BYTES: usize = 16;
 
 type Filters = Arc<dyn Fn(&str) -> Option<Arc<dyn Factory>> + Send + Sync>;
 /// Returns whether no read at or above the floor needs the row with this key.
@@ -28,6 +31,7 @@ pub(super) fn filters(droppable: Arc<AtomicI64>, gate: Arc<MergeGate>) -> Filter
             droppable: droppable.clone(),
             gate: gate.clone(),
             is_droppable,
+            has_blobs: keyspace == VALUES,
         }))
     })
 }
@@ -36,6 +40,7 @@ struct FilterFactory {
     droppable: Arc<AtomicI64>,
     gate: Arc<MergeGate>,
     is_droppable: IsDroppable,
+    has_blobs: bool,
 }
 
 impl Factory for FilterFactory {
@@ -48,6 +53,11 @@ impl Factory for FilterFactory {
             floor: self.droppable.load(Ordering::Acquire),
             gate: self.gate.clone(),
             is_droppable: self.is_droppable,
+            moved: if self.has_blobs {
+                self.gate.relocation.take()
+            } else {
+                MovedKeys::default()
+            },
             unchecked_bytes: 0,
         })
     }
@@ -57,6 +67,7 @@ struct Filter {
     floor: i64,
     gate: Arc<MergeGate>,
     is_droppable: IsDroppable,
+    moved: MovedKeys,
     unchecked_bytes: u64,
 }
 
@@ -67,10 +78,18 @@ impl CompactionFilter for Filter {
             // Such a row is written only once, so it can be removed without a tombstone.
             return Ok(Verdict::Destroy);
         }
-        self.unchecked_bytes += (item.key().len() + item.value()?.len()) as u64;
+        let (value_bytes, verdict) = if !item.is_indirection() {
+            (item.value()?.len(), Verdict::Keep)
+        } else if self.moved.contains(item.key()) {
+            let value = item.value()?;
+            (value.len(), Verdict::ReplaceValue(value))
+        } else {
+            (POINTER_BYTES, Verdict::Keep)
+        };
+        self.unchecked_bytes += (item.key().len() + value_bytes) as u64;
         if self.unchecked_bytes >= CHECK_BYTES {
             self.gate.check_room(std::mem::take(&mut self.unchecked_bytes))?;
         }
-        Ok(Verdict::Keep)
+        Ok(verdict)
     }
 }

@@ -15,7 +15,7 @@ use lsm_tree::compaction::CompactionStrategy;
 use lsm_tree::{AbstractTree, Config, Guard, SeqNo, SequenceNumberCounter};
 
 use super::levels::worker_strategy;
-use super::{CURRENT, HISTORY, LOG};
+use super::{CURRENT, HISTORY, LOG, VALUES, blobs};
 use crate::Options;
 
 const SMALL_MEMTABLE_BYTES: u64 = 8 << 20;
@@ -25,7 +25,7 @@ const MEMTABLE_OPTION: &[u8] = b"max_memtable_size";
 
 pub(super) fn memtable_bytes(name: &str, options: &Options) -> u64 {
     match name {
-        CURRENT => options.memtable_bytes,
+        CURRENT | VALUES => options.memtable_bytes,
         // Rows of `log` are written in order, so its tables do not overlap, and small ones cost little.
         _ => SMALL_MEMTABLE_BYTES.min(options.memtable_bytes),
     }
@@ -40,6 +40,9 @@ pub(super) fn create_options(name: &str, options: &Options) -> KeyspaceCreateOpt
         .max_memtable_size(memtable_bytes(name, options))
         .index_block_partitioning_policy(divided())
         .filter_block_partitioning_policy(divided());
+    if name == VALUES {
+        created = created.with_kv_separation(Some(blobs::options()));
+    }
     if name == LOG || name == HISTORY {
         // Their rows are only looked up where they are known to exist.
         created = created.filter_policy(FilterPolicy::disabled());

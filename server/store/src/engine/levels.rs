@@ -15,8 +15,8 @@ use super::merge_plan::{FRESH_TABLES_MAX, Merge, Table, Tiers};
 
 /// If the staged run is here, the engine cannot begin a level above it, and merges fresh tables into it.
 const TOP: u8 = 1;
-const ABOVE_BOTTOM: u8 = 5;
-const BOTTOM: u8 = 6;
+pub(super) const ABOVE_BOTTOM: u8 = 5;
+pub(super) const BOTTOM: u8 = 6;
 
 /// For the engine's own worker. No keyspace reaches these limits, so it only moves tables to other levels.
 pub(super) fn worker_strategy() -> Arc<Leveled> {

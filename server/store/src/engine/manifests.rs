@@ -10,9 +10,10 @@ use lsm_tree::{AbstractTree, AnyTree, Config, Guard, SeqNo, SequenceNumberCounte
 use tempfile::TempDir;
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::{BLOBS_FOLDER, blobs};
 use crate::StoreFailure;
 use crate::salvage::{inconsistent, is_damage, numbered};
-use crate::schema::record::Record;
+use crate::schema::head::Head;
 use crate::schema::state::{self, StateRow};
 use crate::state::State;
 use crate::stopped::{mirror_engine, temporary_dir};
@@ -62,7 +63,11 @@ impl Tables {
             SequenceNumberCounter::default(),
             SequenceNumberCounter::default(),
         );
-        let tree = config.open().map_err(fjall::Error::from)?;
+        let separation = keyspace.join(BLOBS_FOLDER).try_exists()?.then(blobs::options);
+        let tree = config
+            .with_kv_separation(separation)
+            .open()
+            .map_err(fjall::Error::from)?;
         Ok(Self {
             tree,
             head,
@@ -101,7 +106,7 @@ impl Tables {
         let mut newest = State::fresh().row.revision;
         for row in self.tree.iter(SeqNo::MAX, None) {
             let value = row.value().map_err(fjall::Error::from)?;
-            newest = newest.max(Record::parse(value.into())?.mod_revision());
+            newest = newest.max(Head::parse(value.into())?.mod_revision());
         }
         Ok(newest)
     }

@@ -9,7 +9,7 @@ use std::thread;
 use fjall::{AbstractTree, Keyspace};
 use lsm_tree::Memtable;
 
-use super::{Engine, FLUSH_PAUSE, merger};
+use super::{Engine, FLUSH_PAUSE, VALUES, merger};
 use crate::StoreFailure;
 
 /// At four sealed memtables, the engine blocks writes, and does not notice there if its worker has failed.
@@ -56,7 +56,11 @@ impl MemtableLimits {
 
     /// All memtables together may be this large: for each keyspace, one that is written to, and one that waits.
     pub(crate) fn total_bytes_max(&self) -> u64 {
-        2 * self.keyspaces.iter().map(|(_, bytes)| bytes).sum::<u64>()
+        let counted = self
+            .keyspaces
+            .iter()
+            .filter(|(keyspace, _)| &**keyspace.name() != VALUES);
+        2 * counted.map(|(_, bytes)| bytes).sum::<u64>()
     }
 
     /// Pages keep no more than this in memory, together with the current memtables.
@@ -102,7 +106,7 @@ impl Engine {
             thread::sleep(pause);
         }
         for (keyspace, bytes_max) in &limits.keyspaces {
-            if limits.active(keyspace).size() < *bytes_max {
+            if self.charged_bytes(keyspace) < *bytes_max {
                 continue;
             }
             while keyspace.tree.sealed_memtable_count() >= SEALED_MAX
@@ -115,6 +119,18 @@ impl Engine {
             self.merger.wake();
         }
         Ok(())
+    }
+
+    /// `current` and `values` share one limit. The larger of their memtables is charged for both.
+    fn charged_bytes(&self, keyspace: &Keyspace) -> u64 {
+        let own = self.memtables.active(keyspace).size();
+        let other = match &self.values {
+            Some(values) if values.id() == keyspace.id() => &self.current,
+            Some(values) if self.current.id() == keyspace.id() => values,
+            _ => return own,
+        };
+        let other = other.tree.active_memtable().size();
+        if own >= other { own + other } else { own }
     }
 
     /// Lets the engine write all memtables, without waiting for it. Does nothing if it is busy or short of disk space.
@@ -237,10 +253,11 @@ mod tests {
         let (store, mut applier) = Store::open(dir.path(), &options()).unwrap();
         let engine = store.shared().newest().engine.clone();
         // Flushes wait for this lock, as they would for the disk.
-        let disk = engine.current.tree.get_flush_lock();
+        let values = &engine.values.as_ref().unwrap().tree;
+        let disk = values.get_flush_lock();
         thread::scope(|scope| {
             let writes = scope.spawn(|| (1..1000).for_each(|index| drop(applier.apply(&[put(index)]).unwrap())));
-            while engine.current.tree.sealed_memtable_count() < SEALED_MAX {
+            while values.sealed_memtable_count() < SEALED_MAX {
                 thread::yield_now();
             }
             let stopped = (0..1000).map(|_| engine.check_progress()).find(Result::is_err);

@@ -78,9 +78,9 @@ pub(super) enum Merge {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Plan {
+pub(super) enum Plan<M = Merge> {
     Done,
-    Merge(Merge),
+    Merge(M),
     /// A merge is due, but none fits.
     NoRoom,
 }

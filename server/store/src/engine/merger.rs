@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 
 use fjall::{AbstractTree, Database, Keyspace};
 
+use super::garbage::{self, MovedKeys};
+use super::garbage_plan::Totals;
 use super::merge_plan::{Budget, Goal, Merge, Plan};
 use super::room::{MergeGate, RUNS_MAX, is_aborted_merge};
 use super::snapshots::OpenSnapshots;
-use super::{CURRENT, SYSTEM, levels};
+use super::{CURRENT, SYSTEM, VALUES, blobs, levels};
 use crate::StoreFailure;
 
 /// After a merge was aborted, only merges that fit for certain are started for so long.
@@ -22,6 +24,8 @@ const CAUTION: Duration = Duration::from_secs(60);
 const RECLAIM_MERGES_MAX: usize = 256;
 /// Fresh tables of this size do not slow writes down. It is about one memtable.
 const UNPACED_BYTES_MIN: u64 = 32 << 20;
+/// With less room, pointers are merged after each flush, so that stale values are counted at once.
+const AMPLE_ROOM_BYTES: u64 = 512 << 20;
 const UNKNOWN: u64 = u64::MAX;
 /// Pause after no keyspace needed a merge. Few tables are written in this time.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -50,7 +54,7 @@ struct Shared {
     tables: Vec<Tables>,
     snapshots: Arc<OpenSnapshots>,
     gate: Arc<MergeGate>,
-    /// Of `current`. Unknown as long as the engine may still be loaded with whole tables.
+    /// Of the newest records. Unknown as long as the engine may still be loaded with whole tables.
     live_bytes: AtomicU64,
     database: Database,
 }
@@ -96,7 +100,7 @@ impl Merger {
         })
     }
 
-    /// Sets the logical size of `current`. After the first call, the engine must be written to in batches only.
+    /// Sets the logical size of the newest records. After the first call, the engine must be written to in batches only.
     pub(crate) fn set_live_bytes(&self, bytes: u64) {
         self.shared.live_bytes.store(bytes, Relaxed);
     }
@@ -113,7 +117,9 @@ impl Merger {
     pub(super) fn lag(&self) -> usize {
         let lags = self.shared.tables.iter().map(|tables| {
             let version = tables.keyspace.tree.current_version();
-            let by_size = version.l0().size() * RUNS_MAX as u64 / tables.unpaced_bytes.load(Relaxed);
+            let fresh = version.l0().iter().flat_map(|run| run.iter());
+            let blob_bytes: u64 = fresh.filter_map(|table| table.referenced_blob_bytes().ok()).sum();
+            let by_size = (version.l0().size() + blob_bytes) * RUNS_MAX as u64 / tables.unpaced_bytes.load(Relaxed);
             version.l0().run_count().max(by_size as usize)
         });
         lags.max().unwrap_or(0)
@@ -143,19 +149,23 @@ impl Merger {
     /// Frees overwritten and deleted rows while writes continue, in steps if space is short. Returns false if a step
     /// did not fit.
     pub(super) fn reclaim(&self, keyspace: &Keyspace) -> Result<bool, StoreFailure> {
-        let (tables, mut goal) = (self.tables(keyspace), Goal::EmptyAll);
+        let tables = self.tables(keyspace);
         let mut aborted = tables.lock();
         *aborted = None;
-        for _ in 0..RECLAIM_MERGES_MAX {
-            match self.shared.step(tables, &mut aborted, goal)? {
-                Plan::Done | Plan::Merge(Merge::Direct { .. }) => break,
-                Plan::Merge(Merge::Collapse { .. }) if goal == Goal::EmptyStaged => break,
-                Plan::Merge(Merge::Stage { .. }) => goal = Goal::EmptyStaged,
-                Plan::Merge(_) => {}
-                Plan::NoRoom => return Ok(false),
-            }
+        let has_fit = self.shared.merge_to_bottom(tables, &mut aborted)?;
+        if !tables.is(VALUES) {
+            return Ok(has_fit);
         }
-        Ok(true)
+        // Ends even if writes keep making new files stale.
+        let newest_file = blobs::on_disk(keyspace)?.into_keys().max().unwrap_or(0);
+        for _ in 0..RECLAIM_MERGES_MAX {
+            match self.shared.collect(tables, Totals::negligible_bytes, newest_file)? {
+                Plan::Done => break,
+                Plan::NoRoom => return Ok(false),
+                Plan::Merge(()) => self.shared.merge_to_bottom(tables, &mut aborted)?,
+            };
+        }
+        Ok(has_fit)
     }
 
     /// Drops the tables that contain only keys before `end`.
@@ -205,9 +215,9 @@ impl Shared {
                     Err(TryLockError::Poisoned(lock)) => lock.into_inner(),
                     Err(TryLockError::WouldBlock) => continue,
                 };
-                match self.step(tables, &mut aborted, Goal::Upkeep)? {
+                match self.upkeep(tables, &mut aborted)? {
                     Plan::Done => {}
-                    Plan::Merge(_) => merged = true,
+                    Plan::Merge(()) => merged = true,
                     Plan::NoRoom => waits = true,
                 }
             }
@@ -219,12 +229,105 @@ impl Shared {
         Ok(())
     }
 
+    /// Does the next piece of due work on a keyspace.
+    fn upkeep(&self, tables: &Tables, aborted: &mut Option<Instant>) -> Result<Plan<()>, StoreFailure> {
+        let live_bytes = self.live_bytes().filter(|_| tables.is(VALUES));
+        if let Some(live_bytes) = live_bytes {
+            let totals = garbage::totals(&tables.keyspace, self.room_bytes()?);
+            let is_mostly_deleted = totals.live_bytes > 2 * live_bytes + totals.stale_bytes_max();
+            if totals.is_due(totals.stale_bytes_max()) || totals.room_bytes < AMPLE_ROOM_BYTES || is_mostly_deleted {
+                let has_fit = self.merge_to_bottom(tables, aborted)?;
+                let plan = self.collect(tables, Totals::stale_bytes_max, u64::MAX)?;
+                return Ok(if plan == Plan::Done && !has_fit {
+                    Plan::NoRoom
+                } else {
+                    plan
+                });
+            }
+        }
+        // Staged pointers would hide much garbage.
+        let goal = if live_bytes.is_some() {
+            Goal::EmptyStaged
+        } else {
+            Goal::Upkeep
+        };
+        Ok(match self.step(tables, aborted, goal)? {
+            Plan::Done => Plan::Done,
+            Plan::Merge(_) => Plan::Merge(()),
+            Plan::NoRoom => Plan::NoRoom,
+        })
+    }
+
+    /// Merges the tables that exist now into the bottom run. Returns false if a step did not fit.
+    fn merge_to_bottom(&self, tables: &Tables, aborted: &mut Option<Instant>) -> Result<bool, StoreFailure> {
+        let mut goal = Goal::EmptyAll;
+        for _ in 0..RECLAIM_MERGES_MAX {
+            match self.step(tables, aborted, goal)? {
+                Plan::Done | Plan::Merge(Merge::Direct { .. }) => break,
+                Plan::Merge(Merge::Collapse { .. }) if goal == Goal::EmptyStaged => break,
+                Plan::Merge(Merge::Stage { .. }) => goal = Goal::EmptyStaged,
+                Plan::Merge(_) => {}
+                Plan::NoRoom => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Runs at most one round of garbage collection, on the blob files up to `newest_file`.
+    fn collect(
+        &self,
+        tables: &Tables,
+        stale_bytes_max: fn(Totals) -> u64,
+        newest_file: u64,
+    ) -> Result<Plan<()>, StoreFailure> {
+        let values = &tables.keyspace;
+        let totals = garbage::totals(values, self.room_bytes()?);
+        if !totals.is_due(stale_bytes_max(totals)) {
+            return Ok(Plan::Done);
+        }
+        let mut survey = garbage::survey(values)?;
+        if !survey.has_unused_files {
+            survey.movable.retain(|file| file.id <= newest_file);
+            let chosen = totals.choose(survey.movable, stale_bytes_max(totals));
+            // While a backup keeps the collected files, more rounds would only fill the disk.
+            let Some(files) = chosen.filter(|_| survey.pinned_bytes <= totals.room_bytes) else {
+                return Ok(Plan::NoRoom);
+            };
+            if files.is_empty() {
+                return Ok(Plan::Done);
+            }
+            let keys = MovedKeys::of_files(values, &files)?;
+            tables
+                .unpaced_bytes
+                .store((totals.room_bytes / 4).max(blobs::FILE_BYTES), Relaxed);
+            let moved = self.merge_and_release(values, || self.gate.relocation.run(values, keys, self.oldest_read()));
+            tables.unpaced_bytes.store(UNKNOWN, Relaxed);
+            if matches!(&moved, Err(StoreFailure::Engine(why)) if is_aborted_merge(why)) {
+                blobs::delete_unfinished(values, &survey.on_disk)?;
+                return Ok(Plan::NoRoom);
+            }
+            moved?;
+        }
+        self.merge_and_release(values, || garbage::delete_unused_files(values, self.oldest_read()))?;
+        let after = garbage::totals(values, 0);
+        let has_progressed = after.stale_bytes < totals.stale_bytes || after.files < totals.files;
+        Ok(if has_progressed { Plan::Merge(()) } else { Plan::Done })
+    }
+
+    fn room_bytes(&self) -> Result<u64, StoreFailure> {
+        Ok(self.gate.disk()?.merge_room_bytes(self.database.write_buffer_size()))
+    }
+
+    fn oldest_read(&self) -> u64 {
+        self.database.supervisor.snapshot_tracker.get_seqno_safe_to_gc()
+    }
+
     /// Runs at most one merge, and returns what happened.
     fn step(&self, tables: &Tables, aborted: &mut Option<Instant>, goal: Goal) -> Result<Plan, StoreFailure> {
         let keyspace = &tables.keyspace;
         let tiers = levels::tiers(keyspace);
         let budget = Budget {
-            room_bytes: self.gate.disk()?.merge_room_bytes(self.database.write_buffer_size()),
+            room_bytes: self.room_bytes()?,
             live_bytes: self.live_bytes().filter(|_| tables.is(CURRENT)),
             is_cautious: aborted.is_some_and(|at| at.elapsed() < CAUTION),
         };
@@ -232,7 +335,7 @@ impl Shared {
         let Plan::Merge(merge) = plan else { return Ok(plan) };
         let unpaced_bytes = UNPACED_BYTES_MIN.max(2 * tiers.fresh_bytes_max(budget));
         tables.unpaced_bytes.store(unpaced_bytes, Relaxed);
-        let oldest_read = self.database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+        let oldest_read = self.oldest_read();
         let changed = self.merge_and_release(keyspace, || Ok(levels::merge(keyspace, &tiers, merge, oldest_read)?));
         tables.unpaced_bytes.store(UNKNOWN, Relaxed);
         match changed {

@@ -1,10 +1,13 @@
-//! The storage engine: one fjall database with four keyspaces.
+//! The storage engine: one fjall database with five keyspaces.
 //!
 //! Only this module uses hidden APIs of fjall and lsm-tree. Before upgrading either, follow the checklist in
 //! `docs/internals/storage.md`.
 
+mod blobs;
 pub(crate) mod completeness;
 mod filter;
+mod garbage;
+mod garbage_plan;
 pub(crate) mod journal;
 mod keyspaces;
 mod levels;
@@ -16,6 +19,7 @@ mod room;
 mod snapshots;
 #[cfg(test)]
 mod tests;
+mod values;
 mod writeback;
 
 use std::path::Path;
@@ -36,9 +40,11 @@ use crate::sort::Scratch;
 use crate::state_dir::StateDir;
 use crate::{OpenError, Options, StoreFailure};
 
+pub(crate) use blobs::BLOBS_FOLDER;
 pub use journal::CutJournal;
 pub use room::{DiskCheck, DiskRoom};
 pub(crate) use snapshots::{Row, Rows, Snapshot};
+pub(crate) use values::ValueReader;
 
 /// The engine reads the whole journal when it opens, so it must not grow far beyond the memtables.
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;
@@ -50,6 +56,7 @@ const CURRENT: &str = "current";
 const HISTORY: &str = "history";
 const LOG: &str = "log";
 const SYSTEM: &str = "system";
+const VALUES: &str = "values";
 
 pub(crate) struct Engine {
     /// Dropped before the database.
@@ -59,6 +66,8 @@ pub(crate) struct Engine {
     pub(crate) log: Keyspace,
     pub(crate) history: Keyspace,
     pub(crate) system: Keyspace,
+    /// None before format 4. Read it with a [`ValueReader`].
+    pub(crate) values: Option<Keyspace>,
     pub(crate) memtables: MemtableLimits,
     recent: Mutex<RecentRecords>,
     snapshots: Arc<OpenSnapshots>,
@@ -108,8 +117,13 @@ impl Engine {
     ) -> Result<Self, fjall::Error> {
         let open = |name| database.keyspace(name, || keyspaces::create_options(name, options));
         let (current, log, history, system) = (open(CURRENT)?, open(LOG)?, open(HISTORY)?, open(SYSTEM)?);
-        let all = [&current, &log, &history, &system];
-        let limits = all.map(|keyspace| (keyspace, keyspaces::memtable_bytes(keyspace.name(), options)));
+        let values = options.separates_values.then(|| open(VALUES)).transpose()?;
+        values.iter().try_for_each(blobs::check_present)?;
+        let all = Vec::from_iter([&current, &log, &history, &system].into_iter().chain(&values));
+        let limits = Vec::from_iter(
+            all.iter()
+                .map(|keyspace| (*keyspace, keyspaces::memtable_bytes(keyspace.name(), options))),
+        );
         let memtables = MemtableLimits::new(&limits);
         let snapshots = Arc::new(OpenSnapshots::default());
         Ok(Self {
@@ -119,6 +133,7 @@ impl Engine {
             log,
             history,
             system,
+            values,
             memtables,
             recent: Mutex::new(RecentRecords::new(options.recent_records_bytes)),
             snapshots,
@@ -139,10 +154,9 @@ impl Engine {
     /// contain its changes.
     fn check_journal(&self, dir: &Path) -> Result<(), OpenError> {
         let newest = self.system.tree.get_highest_seqno();
-        let others = [&self.current, &self.log, &self.history];
-        if others
-            .iter()
-            .all(|other| other.tree.get_highest_persisted_seqno() <= newest)
+        if self
+            .keyspaces()
+            .all(|keyspace| keyspace.tree.get_highest_persisted_seqno() <= newest)
         {
             return Ok(());
         }
@@ -161,8 +175,10 @@ impl Engine {
         self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn keyspaces(&self) -> [&Keyspace; 4] {
+    fn keyspaces(&self) -> impl Iterator<Item = &Keyspace> {
         [&self.current, &self.log, &self.history, &self.system]
+            .into_iter()
+            .chain(&self.values)
     }
 
     /// Frees memory and disk space of states that nobody reads any more, and returns the size of all memtables that are
@@ -175,11 +191,11 @@ impl Engine {
     /// Writes the keyspace's memtable to a table and waits for it. The engine's own function for this never returns if
     /// its workers have failed.
     pub(crate) fn flush(&self, keyspace: &Keyspace) -> Result<(), StoreFailure> {
-        if keyspace.rotate_memtable()? {
-            while keyspace.tree.sealed_memtable_count() > 0 {
-                self.check_alive()?;
-                thread::sleep(FLUSH_PAUSE);
-            }
+        keyspace.rotate_memtable()?;
+        // Another thread may have sealed it just before.
+        while keyspace.tree.sealed_memtable_count() > 0 {
+            self.check_alive()?;
+            thread::sleep(FLUSH_PAUSE);
         }
         Ok(())
     }
@@ -199,18 +215,31 @@ impl Engine {
             .check_spare_room(self.memtables.total_bytes_max(), bytes)?)
     }
 
-    /// Frees the overwritten and deleted values of `current`, whose live rows have this logical size. Fails with
+    /// Frees the overwritten and deleted records. The live ones have this logical size. Fails with
     /// `StorageFull` if the disk stays full, or is too full to free most of them.
     pub(crate) fn reclaim(&self, live_bytes: u64) -> Result<(), StoreFailure> {
         self.merger.set_live_bytes(live_bytes);
         self.check_room(0)?;
         self.flush(&self.current)?;
-        let is_reclaimed =
-            self.merger.reclaim(&self.current)? || self.current.disk_space() <= live_bytes + live_bytes / 4;
+        let has_fit = self.reclaim_values()? & self.merger.reclaim(&self.current)?;
+        let used_bytes: u64 = self
+            .values
+            .iter()
+            .chain([&self.current])
+            .map(Keyspace::disk_space)
+            .sum();
+        let is_reclaimed = has_fit || used_bytes <= live_bytes + live_bytes / 4;
         if !is_reclaimed || self.check_disk()?.room == DiskRoom::Full {
             return Err(std::io::Error::from(std::io::ErrorKind::StorageFull).into());
         }
         Ok(())
+    }
+
+    /// Frees the stale values in blob files. Returns false if a step did not fit.
+    pub(crate) fn reclaim_values(&self) -> Result<bool, StoreFailure> {
+        let Some(values) = &self.values else { return Ok(true) };
+        self.flush(values)?;
+        self.merger.reclaim(values)
     }
 
     /// Call this often: running merges leave space for the memtables as of the last call.
@@ -224,7 +253,7 @@ impl Engine {
     /// Returns how many sorted runs wait to be merged in the keyspace that has the most.
     pub(crate) fn unmerged_runs(&self) -> usize {
         let runs = self.keyspaces().map(|keyspace| keyspace.tree.l0_run_count());
-        runs.into_iter().max().unwrap_or(0)
+        runs.max().unwrap_or(0)
     }
 
     /// Fails if a write of the engine's workers has failed. Nothing is written to tables after that, so waiting for it
@@ -250,12 +279,16 @@ impl Engine {
     }
 }
 
-/// Visits each table file of a keyspace with its recorded checksum. The files are not deleted meanwhile.
+/// Visits each table and blob file of a keyspace with its recorded checksum. The files are not deleted meanwhile.
 pub(crate) fn for_each_table(
     keyspace: &Keyspace,
     mut visit: impl FnMut(&Path, u128) -> Result<(), StoreFailure>,
 ) -> Result<(), StoreFailure> {
     let version = keyspace.tree.current_version();
+    version
+        .blob_files
+        .iter()
+        .try_for_each(|file| visit(file.path(), file.checksum().into_u128()))?;
     version
         .iter_tables()
         .try_for_each(|table| visit(&table.path, table.checksum().into_u128()))

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use super::garbage::Relocation;
+
 /// Kept free in addition to the memtables: for small tables, and for what is written until the next check. Less on a
 /// small disk.
 const RESERVE_BYTES_MAX: u64 = 48 << 20;
@@ -120,6 +122,7 @@ pub(crate) struct MergeGate {
     pub(super) memtable_bytes: AtomicU64,
     /// A merge is due, but does not fit.
     pub(super) waits: AtomicBool,
+    pub(super) relocation: Relocation,
     closed: AtomicBool,
     #[cfg(test)]
     pub(crate) seems_full: AtomicBool,
@@ -134,6 +137,7 @@ impl MergeGate {
             dir: File::open(dir)?,
             memtable_bytes: AtomicU64::new(0),
             waits: AtomicBool::new(false),
+            relocation: Relocation::default(),
             closed: AtomicBool::new(false),
             #[cfg(test)]
             seems_full: AtomicBool::new(false),

@@ -20,15 +20,18 @@ pub(crate) type Row = Result<(Bytes, Bytes), StoreFailure>;
 /// Committed rows in key order.
 pub(crate) enum Rows {
     Engine(Boxed<IterGuardImpl>),
-    Detached(Boxed<lsm_tree::Result<InternalValue>>),
+    Detached(StoredRows),
 }
+
+/// Rows as they are in tables and memtables. Those of `values` may be pointers into blob files.
+pub(super) type StoredRows = Boxed<lsm_tree::Result<InternalValue>>;
 
 type Boxed<T> = Box<dyn DoubleEndedIterator<Item = T> + Send>;
 
 type KeyBounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// Owns a version and reads it. It is a closure because the engine does not export the type of versions.
-type ReadVersion = Box<dyn Fn(KeyBounds<'_>) -> Rows + Send + Sync>;
+type ReadVersion = Box<dyn Fn(KeyBounds<'_>) -> StoredRows + Send + Sync>;
 
 /// One version of each keyspace, with its ID.
 type Versions = Vec<(u64, ReadVersion)>;
@@ -122,9 +125,15 @@ fn hold_version(keyspace: &Keyspace, seqno: u64) -> ReadVersion {
     let version = keyspace.tree.get_version_history_lock().get_version_for_snapshot(seqno);
     Box::new(move |(from, to)| {
         let bounds = (from.map(Bytes::copy_from_slice), to.map(Bytes::copy_from_slice));
-        let rows = Tree::create_internal_range(version.clone(), &bounds, seqno, None);
-        Rows::Detached(Box::new(rows))
+        Box::new(Tree::create_internal_range(version.clone(), &bounds, seqno, None))
     })
+}
+
+fn detached_rows<K: AsRef<[u8]>>(versions: &Versions, keyspace: &Keyspace, range: impl RangeBounds<K>) -> StoredRows {
+    match versions.iter().find(|(id, _)| *id == keyspace.id()) {
+        Some((_, read)) => read((range.start_bound().map(K::as_ref), range.end_bound().map(K::as_ref))),
+        None => unreachable!("a snapshot is detached with all keyspaces of its engine"),
+    }
 }
 
 impl Snapshot {
@@ -147,11 +156,32 @@ impl Snapshot {
     pub(crate) fn range<K: AsRef<[u8]>>(&self, keyspace: &Keyspace, range: impl RangeBounds<K>) -> Rows {
         match &*self.source() {
             Source::Engine(snapshot) => Rows::Engine(keyspace.tree.range(range, snapshot.seqno(), None)),
-            Source::Detached(versions) => match versions.iter().find(|(id, _)| *id == keyspace.id()) {
-                Some((_, read)) => read((range.start_bound().map(K::as_ref), range.end_bound().map(K::as_ref))),
-                None => unreachable!("a snapshot is detached with all keyspaces of its engine"),
-            },
+            Source::Detached(versions) => Rows::Detached(detached_rows(versions, keyspace, range)),
         }
+    }
+
+    pub(super) fn stored_rows<'a>(&self, keyspace: &Keyspace, range: impl RangeBounds<&'a [u8]>) -> StoredRows {
+        match &*self.source() {
+            Source::Engine(snapshot) => {
+                hold_version(keyspace, snapshot.seqno())((range.start_bound().cloned(), range.end_bound().cloned()))
+            }
+            Source::Detached(versions) => detached_rows(versions, keyspace, range),
+        }
+    }
+
+    /// Passes a stored row to `read`, while the files that it points to cannot be deleted.
+    pub(super) fn with_stored<T>(
+        &self,
+        keyspace: &Keyspace,
+        key: &[u8],
+        read: impl FnOnce(InternalValue) -> Result<T, StoreFailure>,
+    ) -> Result<Option<T>, StoreFailure> {
+        let source = self.source();
+        let row = match &*source {
+            Source::Engine(snapshot) => keyspace.tree.get_internal_entry(key, snapshot.seqno()),
+            Source::Detached(versions) => detached_rows(versions, keyspace, key..=key).next().transpose(),
+        };
+        row.map_err(failure)?.map(read).transpose()
     }
 
     pub(crate) fn prefix(&self, keyspace: &Keyspace, prefix: impl AsRef<[u8]>) -> Rows {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
+use std::time::Instant;
 
 use fjall::KeyspaceCreateOptions;
 use lsm_tree::compaction::{CompactionStrategy, MoveDown};
@@ -19,7 +20,7 @@ const MIB: u64 = 1 << 20;
 /// With values of 16 KiB, these are 32 MiB.
 const KEYS: u64 = 2_048;
 
-/// A pretended disk that holds only the tables of one keyspace.
+/// A pretended disk that holds only the tables or the blob files of one keyspace.
 pub(super) struct Volume {
     tables: PathBuf,
     pub bytes: u64,
@@ -47,6 +48,7 @@ fn key(number: u64) -> String {
 fn with_memtables(memtable_bytes: u64) -> Options {
     Options {
         memtable_bytes,
+        separates_values: false,
         ..Options::default()
     }
 }
@@ -61,9 +63,16 @@ struct Filled {
 }
 
 impl Filled {
-    fn on_volume(mib: u64) -> Self {
+    fn on_volume(mib: u64, separates_values: bool) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
-        let (store, applier) = Store::open(dir.path(), &with_memtables(MIB)).expect("opened");
+        let (store, applier) = Store::open(
+            dir.path(),
+            &Options {
+                separates_values,
+                ..with_memtables(MIB)
+            },
+        )
+        .expect("opened");
         let mut filled = Self {
             engine: store.shared().newest().engine.clone(),
             store,
@@ -74,7 +83,7 @@ impl Filled {
         };
         (0..KEYS).for_each(|number| filled.put(number));
         filled.store.reclaim().expect("merged");
-        let (tables, bytes) = (filled.engine.current.path().join("tables"), mib * MIB);
+        let (tables, bytes) = (filled.folder(), mib * MIB);
         *filled.engine.merger.gate.volume.lock().expect("no panic") = Some(Volume { tables, bytes });
         filled
     }
@@ -89,8 +98,15 @@ impl Filled {
         self.apply(PutRequest::new(key(number), self.incompressible.clone()));
     }
 
+    fn folder(&self) -> PathBuf {
+        match &self.engine.values {
+            Some(values) => values.path().join(BLOBS_FOLDER),
+            None => self.engine.current.path().join("tables"),
+        }
+    }
+
     fn used_mib(&self) -> u64 {
-        files_bytes(&self.engine.current.path().join("tables")) / MIB
+        files_bytes(&self.folder()) / MIB
     }
 
     fn versions(&self) -> u64 {
@@ -101,33 +117,35 @@ impl Filled {
 
 #[test]
 fn overwritten_values_are_freed_without_room_for_a_copy_of_the_data() {
-    let mut filled = Filled::on_volume(52);
-    for number in 1..=KEYS {
-        filled.put(hash(number) % KEYS);
-        if number % 256 == 0 {
-            filled.store.reclaim().unwrap();
-            assert!(filled.used_mib() <= 34, "{} MiB", filled.used_mib());
+    for mut filled in [Filled::on_volume(52, false), Filled::on_volume(52, true)] {
+        for number in 1..=KEYS {
+            filled.put(hash(number) % KEYS);
+            if number % 256 == 0 {
+                filled.store.reclaim().unwrap();
+                assert!(filled.used_mib() <= 34, "{} MiB", filled.used_mib());
+            }
         }
+        assert_eq!(filled.versions(), 2 * KEYS);
     }
-    assert_eq!(filled.versions(), 2 * KEYS);
 }
 
 #[test]
 fn deleted_values_leave_a_nearly_full_disk_without_another_write() {
-    let mut filled = Filled::on_volume(40);
-    filled.apply(DeleteRangeRequest::new(key(512), key(1_536)));
-    // The deleted values are history now, for which the pretended volume has no space.
-    filled.engine.flush(&filled.engine.log).unwrap();
-    while filled.engine.database.write_buffer_size() > 2 * MIB {
-        thread::yield_now();
+    for mut filled in [Filled::on_volume(40, false), Filled::on_volume(40, true)] {
+        filled.apply(DeleteRangeRequest::new(key(512), key(1_536)));
+        // The deleted values are history now, for which the pretended volume has no space.
+        filled.engine.flush(&filled.engine.log).unwrap();
+        while filled.engine.database.write_buffer_size() > 2 * MIB {
+            thread::yield_now();
+        }
+        filled.store.reclaim().unwrap();
+        assert_eq!((filled.used_mib(), filled.versions()), (16, KEYS / 2));
     }
-    filled.store.reclaim().unwrap();
-    assert_eq!((filled.used_mib(), filled.versions()), (16, KEYS / 2));
 }
 
 #[test]
 fn a_merge_that_runs_out_of_space_leaves_no_files_and_a_working_store() {
-    let mut filled = Filled::on_volume(40);
+    let mut filled = Filled::on_volume(40, false);
     let engine = filled.engine.clone();
     assert!(engine.merger.merge_all(&engine.current).unwrap_err().is_no_space());
     assert_eq!(filled.used_mib(), 32);
@@ -137,6 +155,36 @@ fn a_merge_that_runs_out_of_space_leaves_no_files_and_a_working_store() {
     assert!(filled.store.reclaim().unwrap_err().is_no_space());
     filled.store.check_alive().unwrap();
     assert_eq!(filled.versions(), KEYS + 1);
+}
+
+#[test]
+fn stale_values_are_collected_in_the_background() {
+    let mut filled = Filled::on_volume(60, true);
+    for number in 0..3 * KEYS {
+        filled.put(hash(number) % KEYS);
+        let deadline = Instant::now() + Duration::from_secs(120);
+        while number % 64 == 0 && filled.used_mib() > 48 {
+            assert!(Instant::now() < deadline, "{} MiB", filled.used_mib());
+            filled.engine.merger.wake();
+            thread::sleep(FLUSH_PAUSE);
+        }
+    }
+    assert_eq!(filled.versions(), 4 * KEYS);
+}
+
+#[test]
+fn an_old_view_reads_collected_values_without_filling_the_disk() {
+    let mut filled = Filled::on_volume(56, true);
+    let (old, all) = (filled.store.view(), RangeRequest::new("0", "9"));
+    let before = old.range(&all).unwrap();
+    (0..KEYS).step_by(8).for_each(|number| filled.put(number));
+    filled.store.reclaim().unwrap();
+    assert!((38..50).contains(&filled.used_mib()), "{} MiB", filled.used_mib());
+    assert!(old.range(&all).unwrap() == before);
+    drop(old);
+    filled.store.limit_old_states().unwrap();
+    filled.store.reclaim().unwrap();
+    assert_eq!((filled.used_mib(), filled.versions()), (32, KEYS + KEYS / 8));
 }
 
 /// Fails if the engine's strategies choose other tables than the plan predicts.
@@ -196,7 +244,7 @@ fn each_kind_of_merge_stays_within_its_room_and_keeps_the_newest_rows() {
 #[test]
 fn stored_options_follow_a_raised_memory_limit_and_this_version() {
     let dir = tempfile::tempdir().unwrap();
-    drop(Store::open(dir.path(), &Options::default()).unwrap());
+    drop(Store::open(dir.path(), &with_memtables(MIB)).unwrap());
     fs::remove_dir_all(dir.path().join("engine")).unwrap();
     let database = Database::builder(dir.path().join("engine")).open().unwrap();
     for name in [CURRENT, LOG, HISTORY, SYSTEM] {
@@ -224,7 +272,7 @@ fn a_compressed_journal_of_an_earlier_version_is_read() {
     let dir = tempfile::tempdir().unwrap();
     let value: Vec<u8> = (0..100_000u32).flat_map(|number| (number / 7).to_be_bytes()).collect();
     let request = PutRequest::new("k", value.clone());
-    let (store, mut applier) = Store::open(dir.path(), &Options::default()).unwrap();
+    let (store, mut applier) = Store::open(dir.path(), &with_memtables(MIB)).unwrap();
     let entry = Entry::request(Position { term: 1, index: 1 }, request);
     applier.apply(&[entry]).unwrap();
     drop((store, applier));

@@ -33,44 +33,45 @@ pub(super) fn write(
     read_again: ReadAgain<'_>,
 ) -> Result<Totals, StoreFailure> {
     let (floor, mut totals) = (meta.compacted, Totals::default());
-    let (mut current, mut superseded) = (engine.current.start_ingestion()?, engine.history.start_ingestion()?);
+    let mut superseded = engine.history.start_ingestion()?;
     let (mut changes, mut system) = (sorter(&engine.scratch), SystemRows::new(engine, meta));
     // The version of the same key before this one, and its revision.
     let mut previous: Option<(Revision, Bytes)> = None;
-    let mut rows = by_key.peekable();
-    while let Some(row) = rows.next() {
-        let (sorted_key, version) = row?;
-        let (prefix, at) = history::split_key(&sorted_key)?;
-        // If the next row is an error, it ends the loop.
-        let next = match rows.peek() {
-            Some(Ok((next, _))) => next.strip_prefix(prefix).map(revision::parse).transpose()?,
-            _ => None,
-        };
-        let value_bytes = version::value_bytes(&version);
-        if !survives(floor, at, value_bytes.is_none(), next) {
-            continue;
+    engine.ingest_current(|write| {
+        let mut rows = by_key.peekable();
+        while let Some(row) = rows.next() {
+            let (sorted_key, version) = row?;
+            let (prefix, at) = history::split_key(&sorted_key)?;
+            // If the next row is an error, it ends the loop.
+            let next = match rows.peek() {
+                Some(Ok((next, _))) => next.strip_prefix(prefix).map(revision::parse).transpose()?,
+                _ => None,
+            };
+            let value_bytes = version::value_bytes(&version);
+            if !survives(floor, at, value_bytes.is_none(), next) {
+                continue;
+            }
+            totals.revisions += 1;
+            let (key, replaced) = (history::user_key(prefix)?, previous.take());
+            if let Some((written, _)) = &replaced {
+                // Keys are copied, here and below, because the engine keeps some until a table is complete.
+                superseded.write(&sorted_key[..], &history::value(written.main)[..])?;
+            }
+            // No event below the floor can be read.
+            if at.main >= floor {
+                let replaced = replaced.unwrap_or_default().1;
+                changes.push(&revision::key(at), &encode_change(&key, value_bytes, &replaced))?;
+            }
+            if next.is_some() {
+                previous = value_bytes.map(|_| (at, version));
+            } else if let Some(record) = version::record(&key, version, read_again)? {
+                totals.current_bytes += version_bytes(&key, &record);
+                system.add_key(&key, record.lease())?;
+                write(key.into(), record)?;
+            }
         }
-        totals.revisions += 1;
-        let (key, replaced) = (history::user_key(prefix)?, previous.take());
-        if let Some((written, _)) = &replaced {
-            // Keys are copied, here and below, because the engine keeps some until a table is complete.
-            superseded.write(&sorted_key[..], &history::value(written.main)[..])?;
-        }
-        // No event below the floor can be read.
-        if at.main >= floor {
-            let replaced = replaced.unwrap_or_default().1;
-            changes.push(&revision::key(at), &encode_change(&key, value_bytes, &replaced))?;
-        }
-        if next.is_some() {
-            previous = value_bytes.map(|_| (at, version));
-        } else if let Some(record) = version::record(&key, version, read_again)? {
-            totals.current_bytes += version_bytes(&key, &record);
-            system.add_key(&key, record.lease())?;
-            current.write(key, record.raw().clone())?;
-        }
-    }
-    drop(rows);
-    current.finish()?;
+        Ok(())
+    })?;
     superseded.finish()?;
     system.write(engine)?;
     write_log(engine, floor, changes.finish()?, read_again, &mut totals)?;

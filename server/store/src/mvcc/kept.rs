@@ -9,6 +9,7 @@ use taffrail_proto::mvccpb::KeyValue;
 use super::{Revision, StoredRevision};
 use crate::StoreFailure;
 use crate::pinned::Pinned;
+use crate::schema::head::Head;
 use crate::schema::log::{ChangeKind, LogRow};
 use crate::schema::record::Record;
 use crate::schema::revision;
@@ -78,9 +79,10 @@ impl KeptVersions {
         mut visit: impl FnMut(&Found) -> Result<(), StoreFailure>,
     ) -> Result<(), StoreFailure> {
         let Pinned { engine, snapshot, .. } = pinned;
+        let mut load = pinned.current().loader();
         for row in snapshot.iter(&engine.current) {
             let (key, raw) = row?;
-            let record = Record::parse(raw)?;
+            let record = load(&key, Head::parse(raw)?)?;
             if self.keeps(&record, None) {
                 visit(&Found::version(key, &record, None))?;
             }

@@ -10,7 +10,7 @@ use super::current::Keyed;
 use super::past_state::{PastState, ReplacedVersions};
 use super::superseded::{Superseded, SupersededKey};
 use crate::StoreFailure;
-use crate::schema::record::Record;
+use crate::schema::head::Head;
 
 /// The keys of a range as they were at `revision`.
 pub(super) struct PastRange<'a> {
@@ -23,7 +23,7 @@ pub(super) struct PastRange<'a> {
 impl<'a> PastRange<'a> {
     pub(super) fn new(old: &PastState<'a>, range: &KeyRange) -> Self {
         Self {
-            newest: old.current.scan(range).peekable(),
+            newest: old.current.heads(range).peekable(),
             superseded: Superseded::new(old.current, range, old.revision).peekable(),
             log: old.log(),
             revision: old.revision,
@@ -52,7 +52,7 @@ impl PastRange<'_> {
     }
 
     /// Returns the next key. The inner option is None if the key did not exist at the revision.
-    fn step(&mut self) -> Option<Result<Option<(Bytes, Record)>, StoreFailure>> {
+    fn step(&mut self) -> Option<Result<Option<(Bytes, Head)>, StoreFailure>> {
         let side = self.side()?;
         let newest = if matches!(side, MergeSide::Superseded) {
             None
@@ -71,7 +71,7 @@ impl PastRange<'_> {
         &self,
         newest: Option<Keyed>,
         old: Option<Result<SupersededKey, StoreFailure>>,
-    ) -> Result<Option<(Bytes, Record)>, StoreFailure> {
+    ) -> Result<Option<(Bytes, Head)>, StoreFailure> {
         match newest.transpose()? {
             Some((key, record)) if record.mod_revision() <= self.revision => return Ok(Some((key, record))),
             _ => {}
@@ -80,7 +80,7 @@ impl PastRange<'_> {
             Some(old) => Ok(self
                 .log
                 .version_at(&old, self.revision)?
-                .map(|record| (old.key, record))),
+                .map(|record| (old.key, record.into()))),
             None => Ok(None),
         }
     }

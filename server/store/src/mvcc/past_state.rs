@@ -12,6 +12,7 @@ use super::superseded::{Superseded, SupersededKey};
 use super::{Current, KeyRange, Revision};
 use crate::StoreFailure;
 use crate::engine::{Engine, Snapshot};
+use crate::schema::head::Head;
 use crate::schema::log::{ChangeKind, LogRow};
 use crate::schema::record::Record;
 use crate::schema::{damaged, revision};
@@ -40,8 +41,8 @@ impl<'a> PastState<'a> {
         Box::new(PastRange::new(self, range))
     }
 
-    fn get(&self, key: &[u8]) -> Result<Option<Record>, StoreFailure> {
-        match self.current.get(key)? {
+    fn get(&self, key: &[u8]) -> Result<Option<Head>, StoreFailure> {
+        match self.current.head(key)? {
             Some(record) if record.mod_revision() <= self.revision => Ok(Some(record)),
             _ => {
                 let range = KeyRange::One(Bytes::copy_from_slice(key));
@@ -49,7 +50,7 @@ impl<'a> PastState<'a> {
                     .next()
                     .transpose()?
                 {
-                    Some(old) => self.log().version_at(&old, self.revision),
+                    Some(old) => Ok(self.log().version_at(&old, self.revision)?.map(Head::from)),
                     None => Ok(None),
                 }
             }

@@ -7,10 +7,10 @@ use taffrail_proto::mvccpb::KeyValue;
 
 use super::current::Keyed;
 use super::past_state::PastState;
-use super::range_cursor::{RangeCursor, Remaining, RowSizes};
+use super::range_cursor::{RangeCursor, Remaining, RowSizes, encoded_bytes};
 use super::range_sort::{self, is_sorted};
 use super::{Current, KeyRange};
-use crate::schema::record::Record;
+use crate::schema::head::Head;
 use crate::{Allowance, Compacted, FutureRevision, RangeError, StoreFailure};
 
 /// Returns the revision to read. 0 and below mean the newest.
@@ -84,25 +84,40 @@ impl<'a> RangeQuery<'a> {
         Ok((response, selection.cursor))
     }
 
-    /// Once the allowance is exhausted, the remaining rows are only measured.
+    /// Once the allowance is exhausted, the remaining rows are only measured. Separated values are read last, when
+    /// it is known that they fit.
     fn select_in_key_order(self, keys: &KeyRange, allowance: &mut dyn Allowance) -> Result<Selection, RangeError> {
         let (mut kvs, mut sizes, mut scanned, mut more) = (Some(Vec::new()), RowSizes::default(), 0, false);
+        let (mut result_row, mut stubs) = (self.state.result_rows(self.request), Vec::new());
         for row in self.state.scan(keys) {
-            let (key, record) = row?;
+            let (key, head) = row?;
             scanned += 1;
-            if !passes_filters(self.request, &record) {
+            if !passes_filters(self.request, &head) {
                 continue;
             }
             if Some(sizes.rows + 1) == fetch_max(self.request.limit) {
                 more = true;
                 break;
             }
-            let kv = result_row(self.request, key, record);
-            sizes.add(&kv);
+            let (kv, stub) = if head.is_stub() && !self.request.keys_only {
+                (head.without_value(&key), Some(head))
+            } else {
+                (result_row(key, head)?, None)
+            };
+            let missing_bytes = stub.as_ref().map_or(0, Head::value_len);
+            sizes.add_encoded(encoded_bytes(&kv, missing_bytes));
             match &mut kvs {
-                Some(kvs) if allowance.try_take(memory_bytes(&kv)) => kvs.push(kv),
+                Some(kvs) if allowance.try_take(memory_bytes(&kv) + missing_bytes) => {
+                    stubs.extend(stub.map(|stub| (kvs.len(), stub)));
+                    kvs.push(kv);
+                }
                 _ if self.may_defer => kvs = None,
                 _ => return Err(RangeError::TooLarge),
+            }
+        }
+        if let Some(kvs) = &mut kvs {
+            for (at, stub) in stubs {
+                kvs[at] = result_row(std::mem::take(&mut kvs[at].key), stub)?;
             }
         }
         Ok(Selection {
@@ -121,7 +136,7 @@ impl<'a> RangeQuery<'a> {
         let rows_max = fetch_max(self.request.limit);
         if wants_last_keys(self.request)
             && self.state.old.is_none()
-            && let Some(rows) = self.state.current.scan_back(keys)
+            && let Some(rows) = self.state.current.heads_back(keys)
         {
             return (Box::new(rows), rows_max);
         }
@@ -135,7 +150,7 @@ impl<'a> RangeQuery<'a> {
 /// The keys at one revision.
 #[derive(Clone, Copy)]
 pub(crate) struct KeysAt<'a> {
-    current: Current<'a>,
+    pub(super) current: Current<'a>,
     old: Option<PastState<'a>>,
     newest: i64,
 }
@@ -169,10 +184,28 @@ impl<'a> KeysAt<'a> {
         }
     }
 
+    /// Returns a function that turns scanned rows into those of the result. A stored key or value is a slice of the
+    /// engine's block and keeps all of it in memory. So it is copied, unless the result contains its neighbours too.
+    pub(super) fn result_rows(
+        self,
+        request: &RangeRequest,
+    ) -> impl FnMut(Bytes, Head) -> Result<KeyValue, StoreFailure> {
+        let mut load = self.current.loader();
+        move |key, head| {
+            Ok(if request.keys_only {
+                head.without_value(&key)
+            } else if has_filters(request) || is_sorted(request) {
+                load(&key, head)?.copied().key_value(Bytes::copy_from_slice(&key))
+            } else {
+                load(&key, head)?.key_value(key)
+            })
+        }
+    }
+
     pub(super) fn scan(&self, keys: &KeyRange) -> Box<dyn Iterator<Item = Keyed> + 'a> {
         match &self.old {
             Some(old) => old.scan(keys),
-            None => self.current.scan(keys),
+            None => self.current.heads(keys),
         }
     }
 }
@@ -191,26 +224,6 @@ pub(crate) fn reads_at_most(request: &RangeRequest, rows: usize) -> bool {
 /// One more row than requested shows whether there are more.
 pub(super) fn fetch_max(limit: i64) -> Option<usize> {
     (limit > 0).then(|| usize::try_from(limit).unwrap_or(usize::MAX).saturating_add(1))
-}
-
-/// A stored key or value is a slice of the engine's block and keeps all of it in memory. So it is copied, unless the
-/// result contains its neighbours too.
-pub(super) fn result_row(request: &RangeRequest, key: Bytes, record: Record) -> KeyValue {
-    if request.keys_only {
-        without_value(&key, record)
-    } else if has_filters(request) || is_sorted(request) {
-        record.copied().key_value(Bytes::copy_from_slice(&key))
-    } else {
-        record.key_value(key)
-    }
-}
-
-/// The lease stays, as until etcd 3.6. Vitess recognizes its locks by it.
-pub(super) fn without_value(key: &[u8], record: Record) -> KeyValue {
-    KeyValue {
-        value: Bytes::new(),
-        ..record.key_value(Bytes::copy_from_slice(key))
-    }
 }
 
 /// Includes the spare capacity of a growing vector.
@@ -236,17 +249,14 @@ fn has_filters(request: &RangeRequest) -> bool {
         || request.max_create_revision != 0
 }
 
-pub(super) fn passes_filters(request: &RangeRequest, record: &Record) -> bool {
+pub(super) fn passes_filters(request: &RangeRequest, head: &Head) -> bool {
     let within = |revision: i64, min: i64, max: i64| (min == 0 || revision >= min) && (max == 0 || revision <= max);
-    within(
-        record.mod_revision(),
-        request.min_mod_revision,
-        request.max_mod_revision,
-    ) && within(
-        record.create_revision(),
-        request.min_create_revision,
-        request.max_create_revision,
-    )
+    within(head.mod_revision(), request.min_mod_revision, request.max_mod_revision)
+        && within(
+            head.create_revision(),
+            request.min_create_revision,
+            request.max_create_revision,
+        )
 }
 
 #[cfg(test)]

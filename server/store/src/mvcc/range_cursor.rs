@@ -7,7 +7,7 @@ use prost::Message;
 use taffrail_proto::etcdserverpb::RangeRequest;
 use taffrail_proto::mvccpb::KeyValue;
 
-use super::range::{memory_bytes, passes_filters, result_row};
+use super::range::{memory_bytes, passes_filters};
 use super::{KeyRange, KeysAt};
 use crate::StoreFailure;
 use crate::schema::damaged;
@@ -27,7 +27,7 @@ impl RowSizes {
     pub const BATCH_BYTES: usize = 512 << 10;
 
     pub fn add(&mut self, kv: &KeyValue) {
-        self.add_encoded(encoded_bytes(kv));
+        self.add_encoded(encoded_bytes(kv, 0));
     }
 
     pub(super) fn add_encoded(&mut self, bytes: usize) {
@@ -42,9 +42,10 @@ impl RowSizes {
     }
 }
 
-pub(super) fn encoded_bytes(kv: &KeyValue) -> usize {
-    let bytes = kv.encoded_len();
-    1 + prost::length_delimiter_len(bytes) + bytes
+/// `missing_bytes` is the length of a value that `kv` does not contain yet.
+pub(super) fn encoded_bytes(kv: &KeyValue, missing_bytes: usize) -> usize {
+    let field = |bytes: usize| 1 + prost::length_delimiter_len(bytes) + bytes;
+    field(kv.encoded_len() + if missing_bytes > 0 { field(missing_bytes) } else { 0 })
 }
 
 pub(super) enum Remaining {
@@ -81,8 +82,9 @@ impl RangeCursor {
             Remaining::Range(range) => {
                 let rows = state
                     .scan(range)
-                    .filter(|row| !matches!(row, Ok((_, record)) if !passes_filters(request, record)));
-                let rows = rows.map(|row| row.map(|(key, record)| result_row(request, key, record)));
+                    .filter(|row| !matches!(row, Ok((_, head)) if !passes_filters(request, head)));
+                let mut result_row = state.result_rows(request);
+                let rows = rows.map(|row| row.and_then(|(key, head)| result_row(key, head)));
                 let batch = take_batch(rows, self.remaining_rows, bytes_max)?;
                 if let Some(last) = batch.last() {
                     *range = KeyRange::new(&[&last.key[..], b"\0"].concat().into(), &request.range_end);
@@ -111,8 +113,8 @@ fn take_batch(
 
 /// Reads a key that an earlier pass has found.
 pub(super) fn look_up(state: KeysAt<'_>, request: &RangeRequest, key: Bytes) -> Result<KeyValue, StoreFailure> {
-    let (key, record) = state.scan(&KeyRange::One(key)).next().ok_or_else(vanished)??;
-    Ok(result_row(request, key, record))
+    let (key, head) = state.scan(&KeyRange::One(key)).next().ok_or_else(vanished)??;
+    state.result_rows(request)(key, head)
 }
 
 fn vanished() -> StoreFailure {

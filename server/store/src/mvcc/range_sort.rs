@@ -9,9 +9,11 @@ use taffrail_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use taffrail_proto::mvccpb::KeyValue;
 
 use super::KeyRange;
-use super::range::{RangeQuery, Selection, fetch_max, memory_bytes, passes_filters, without_value};
+use super::range::{RangeQuery, Selection, fetch_max, memory_bytes, passes_filters};
 use super::range_cursor::{RangeCursor, Remaining, RowSizes, encoded_bytes, look_up};
-use crate::{Allowance, RangeError};
+use crate::schema::head::Head;
+use crate::schema::record::Record;
+use crate::{Allowance, RangeError, StoreFailure};
 
 /// Keeping a value of this size is cheaper than looking it up again. Tests use short values and need both cases.
 const KEPT_VALUE_BYTES_MAX: usize = if cfg!(debug_assertions) { 1 } else { 64 };
@@ -38,13 +40,14 @@ pub(super) fn select(
     let (rows, rows_max) = query.rows_to_sort(keys);
     let (mut best, mut selection) = (Vec::new(), Selection::default());
     let (mut scanned, mut used_bytes, mut taken_bytes) = (0, 0, 0);
+    let mut load = query.state.current.loader();
     for row in rows.take(rows_max.unwrap_or(usize::MAX)) {
-        let (key, record) = row?;
+        let (key, head) = row?;
         scanned += 1;
-        if !passes_filters(request, &record) {
+        if !passes_filters(request, &head) {
             continue;
         }
-        let candidate = Candidate::new(request, record.value(), without_value(&key, record));
+        let candidate = Candidate::new(request, &key, head, &mut load)?;
         used_bytes += memory_bytes(&candidate.kv);
         if used_bytes > taken_bytes && !allowance.try_take(used_bytes - taken_bytes) {
             return Err(RangeError::TooLarge);
@@ -85,22 +88,24 @@ pub(super) fn select(
 }
 
 impl Candidate {
-    fn new(request: &RangeRequest, value: Bytes, mut kv: KeyValue) -> Self {
-        if !request.keys_only {
-            kv.value = value.clone();
-        }
-        let (encoded_bytes, needed_bytes) = (encoded_bytes(&kv), kv.value.len());
+    fn new(
+        request: &RangeRequest,
+        key: &[u8],
+        head: Head,
+        load: impl FnOnce(&[u8], Head) -> Result<Record, StoreFailure>,
+    ) -> Result<Self, StoreFailure> {
+        let mut kv = head.without_value(key);
+        let needed_bytes = if request.keys_only { 0 } else { head.value_len() };
+        let encoded_bytes = encoded_bytes(&kv, needed_bytes);
         let is_kept = request.sort_target() == SortTarget::Value || (1..=KEPT_VALUE_BYTES_MAX).contains(&needed_bytes);
-        kv.value = if is_kept {
-            Bytes::copy_from_slice(&value)
-        } else {
-            Bytes::new()
-        };
-        Self {
+        if is_kept {
+            kv.value = Bytes::copy_from_slice(&load(key, head)?.value());
+        }
+        Ok(Self {
             kv,
             missing_bytes: if is_kept { 0 } else { needed_bytes },
             encoded_bytes,
-        }
+        })
     }
 }
 

@@ -15,6 +15,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use crate::engine::BLOBS_FOLDER;
 use crate::engine::manifests::Tables;
 use crate::state_dir::StateDir;
 use crate::stopped::{ENGINE, mirror, temporary_dir};
@@ -83,6 +84,8 @@ struct Source<'a> {
     engine: PathBuf,
     /// IDs and folders of `current`, `log`, `history` and `system`. The engine numbers them in the order of creation.
     keyspaces: [(u64, PathBuf); 4],
+    /// The same for `values`, if the format has it.
+    values: Option<(u64, PathBuf)>,
 }
 
 impl<'a> Source<'a> {
@@ -91,10 +94,16 @@ impl<'a> Source<'a> {
         let mut keyspaces = numbered(&engine.join("keyspaces"), "", "")?;
         // The engine keeps its own settings in keyspace 0.
         keyspaces.retain(|(id, _)| *id != 0);
+        let values = keyspaces.pop_if(|(_, folder)| folder.join(BLOBS_FOLDER).exists());
         let keyspaces = keyspaces
             .try_into()
             .map_err(|_| inconsistent("a keyspace is missing"))?;
-        Ok(Self { dir, engine, keyspaces })
+        Ok(Self {
+            dir,
+            engine,
+            keyspaces,
+            values,
+        })
     }
 
     /// Opens a copy that has only these journals, and verifies it.
@@ -132,6 +141,10 @@ impl<'a> Source<'a> {
         journals::keep_only(run, &engine)?;
         for ((id, _), tables) in self.keyspaces.iter().zip(&tables) {
             tables.select_in(&engine.join("keyspaces").join(id.to_string()))?;
+        }
+        // The check of the store shows whether these have the record of each stub.
+        if let Some((id, folder)) = &self.values {
+            fitting(folder)?.select_in(&engine.join("keyspaces").join(id.to_string()))?;
         }
         Ok((tables, doubt))
     }

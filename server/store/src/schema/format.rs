@@ -8,6 +8,9 @@ use std::path::Path;
 use crate::{OpenError, StoreFailure};
 
 const FILE: &str = "format";
+/// Like [`INSTALLED`] and [`IN_PLACE`], with large records in the keyspace `values`.
+const SEPARATED_INSTALLED: u64 = 5;
+const SEPARATED_IN_PLACE: u64 = 4;
 /// The current state may be in a subfolder, because it came from another member.
 const INSTALLED: u64 = 3;
 /// The state is directly in this folder.
@@ -25,43 +28,62 @@ pub(crate) enum StateLocation {
     Installed,
 }
 
-/// Refuses a folder with a newer format. Marks a new or older folder with the current format, because older versions of
-/// this program would miss data that is written from now on.
-pub(crate) fn check(dir: &Path) -> Result<StateLocation, OpenError> {
-    match fs::read_to_string(dir.join(FILE)) {
-        Ok(text) => check_text(dir, &text),
-        Err(why) if why.kind() == ErrorKind::NotFound => mark_plain(dir),
-        Err(why) => Err(StoreFailure::from(why).into()),
-    }
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Format {
+    pub(crate) location: StateLocation,
+    pub(crate) separates_values: bool,
 }
 
-fn check_text(dir: &Path, text: &str) -> Result<StateLocation, OpenError> {
-    let path = dir.to_path_buf();
+/// Refuses a folder with a newer format. Marks a new folder, and one of format 1, because older versions of this program
+/// would miss data that is written from now on. `separates_values` applies only to a new folder.
+pub(crate) fn check(dir: &Path, separates_values: bool) -> Result<Format, OpenError> {
+    let mark = |number| write(dir, number).map(|()| number).map_err(StoreFailure::from);
+    let number = match fs::read_to_string(dir.join(FILE)) {
+        Ok(text) => match parse(dir, &text)? {
+            HISTORY_AT_ONCE => mark(IN_PLACE)?,
+            number => number,
+        },
+        Err(why) if why.kind() == ErrorKind::NotFound => {
+            mark(if separates_values { SEPARATED_IN_PLACE } else { IN_PLACE })?
+        }
+        Err(why) => return Err(StoreFailure::from(why).into()),
+    };
+    Ok(Format {
+        location: match number {
+            INSTALLED | SEPARATED_INSTALLED => StateLocation::Installed,
+            _ => StateLocation::Plain,
+        },
+        separates_values: number >= SEPARATED_IN_PLACE,
+    })
+}
+
+fn parse(dir: &Path, text: &str) -> Result<u64, OpenError> {
+    let dir = dir.to_path_buf();
     match text.trim().parse() {
-        Ok(INSTALLED) => Ok(StateLocation::Installed),
-        Ok(IN_PLACE) => Ok(StateLocation::Plain),
-        Ok(HISTORY_AT_ONCE) => mark_plain(dir),
-        Ok(found) if found > INSTALLED => Err(OpenError::Newer {
-            dir: path,
+        Ok(number @ HISTORY_AT_ONCE..=SEPARATED_INSTALLED) => Ok(number),
+        Ok(found @ 1..) => Err(OpenError::Newer {
+            dir,
             found,
-            known: INSTALLED,
+            known: SEPARATED_INSTALLED,
         }),
         _ => Err(OpenError::Damaged {
-            dir: path,
+            dir,
             why: format!("format {text:?} is not known"),
         }),
     }
 }
 
-fn mark_plain(dir: &Path) -> Result<StateLocation, OpenError> {
-    write(dir, IN_PLACE).map_err(StoreFailure::from)?;
-    Ok(StateLocation::Plain)
-}
-
 /// Must be called before the first state from another member replaces the original one. Versions that only know the
 /// original location would otherwise find an empty folder and start from scratch.
-pub(crate) fn mark_installed(dir: &Path) -> std::io::Result<()> {
-    write(dir, INSTALLED)
+pub(crate) fn mark_installed(dir: &Path, separates_values: bool) -> std::io::Result<()> {
+    write(
+        dir,
+        if separates_values {
+            SEPARATED_INSTALLED
+        } else {
+            INSTALLED
+        },
+    )
 }
 
 /// Writes to a temporary file and renames it, so that a crash never leaves an incomplete file.
@@ -80,21 +102,33 @@ mod tests {
 
     #[test]
     fn a_new_folder_is_marked_and_then_known() {
-        let dir = tempfile::tempdir().unwrap();
-        assert_eq!(check(dir.path()).unwrap(), StateLocation::Plain);
-        assert_eq!(check(dir.path()).unwrap(), StateLocation::Plain);
-        mark_installed(dir.path()).unwrap();
-        assert_eq!(check(dir.path()).unwrap(), StateLocation::Installed);
-        assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), "3\n");
+        for (separates_values, installed) in [(false, "3\n"), (true, "5\n")] {
+            let dir = tempfile::tempdir().unwrap();
+            let format = |location| Format {
+                location,
+                separates_values,
+            };
+            assert_eq!(
+                check(dir.path(), separates_values).unwrap(),
+                format(StateLocation::Plain)
+            );
+            assert_eq!(
+                check(dir.path(), !separates_values).unwrap(),
+                format(StateLocation::Plain)
+            );
+            mark_installed(dir.path(), separates_values).unwrap();
+            assert_eq!(check(dir.path(), true).unwrap(), format(StateLocation::Installed));
+            assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), installed);
+        }
     }
 
     #[test]
     fn a_newer_format_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(FILE), "4\n").unwrap();
+        fs::write(dir.path().join(FILE), "6\n").unwrap();
         assert!(matches!(
-            check(dir.path()),
-            Err(OpenError::Newer { found: 4, known: 3, .. })
+            check(dir.path(), true),
+            Err(OpenError::Newer { found: 6, known: 5, .. })
         ));
     }
 
@@ -102,7 +136,7 @@ mod tests {
     fn an_older_format_is_upgraded() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "1\n").unwrap();
-        check(dir.path()).unwrap();
+        check(dir.path(), true).unwrap();
         assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), "2\n");
     }
 
@@ -110,6 +144,6 @@ mod tests {
     fn an_unreadable_format_is_damage() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "").unwrap();
-        assert!(matches!(check(dir.path()), Err(OpenError::Damaged { .. })));
+        assert!(matches!(check(dir.path(), true), Err(OpenError::Damaged { .. })));
     }
 }

@@ -7,6 +7,8 @@
 //! | keyspace  | key                                     | value                                                     | file          |
 //! |-----------|-----------------------------------------|-----------------------------------------------------------|---------------|
 //! | `current` | user key                                | create 8, mod main 8, mod sub 4, version 8, lease 8, value | `record`      |
+//! | `current` | user key                                | or a stub, if the value is large (since format 4)         | `head`        |
+//! | `values`  | user key                                | the record for a stub                                     | `record`      |
 //! | `log`     | main 8, sub 4                           | kind 1, bytes so far 8, value length 4, key length 4, key, replaced record | `log` |
 //! | `history` | escaped user key, superseding main 8, sub 4 | mod main of what was superseded 8                     | `history`     |
 //! | `system`  | `s`                                     | counters and position, 7 x 8                                  | `state`       |
@@ -39,6 +41,7 @@ pub(crate) mod cleaned;
 pub(crate) mod complete;
 mod fields;
 pub(crate) mod format;
+pub(crate) mod head;
 pub(crate) mod history;
 pub(crate) mod installed;
 pub(crate) mod lease;

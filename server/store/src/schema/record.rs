@@ -9,7 +9,7 @@ use super::damaged;
 use crate::StoreFailure;
 use crate::mvcc::Revision;
 
-const HEADER_BYTES: usize = 36;
+pub(super) const HEADER_BYTES: usize = 36;
 
 /// One version of a key in its stored form, so that cloning copies no data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +66,10 @@ impl Record {
 
     pub(crate) fn raw(&self) -> &Bytes {
         &self.raw
+    }
+
+    pub(crate) fn into_raw(self) -> Bytes {
+        self.raw
     }
 
     pub(crate) fn create_revision(&self) -> i64 {

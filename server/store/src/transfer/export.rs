@@ -4,7 +4,9 @@ use bytes::Bytes;
 
 use super::chunk::{ChunkBuilder, StreamPosition};
 use super::part::{PARTS, StatePart};
-use crate::engine::Rows;
+use crate::engine::{Rows, ValueReader};
+use crate::pinned::Pinned;
+use crate::schema::head::Head;
 use crate::{StoreFailure, View};
 
 /// A chunk is sent when it reaches this size. A larger row gets a chunk of its own.
@@ -29,6 +31,7 @@ enum ExportStep {
 struct ExportReader {
     part: StatePart,
     rows: Rows,
+    values: ValueReader,
     /// A row that did not fit into the previous chunk.
     kept: Option<(Bytes, Bytes)>,
 }
@@ -56,7 +59,7 @@ impl Export {
                 }
                 ExportStep::Rows(reading) => {
                     let mut chunk = ChunkBuilder::rows(&self.progress, reading.part);
-                    let rows = reading.fill(&mut chunk, self.view.compacted())?;
+                    let rows = reading.fill(&mut chunk, self.view.pinned())?;
                     if rows > 0 {
                         self.rows += rows;
                         return Ok(Some(chunk.finish(&mut self.progress)));
@@ -84,6 +87,7 @@ impl Export {
         ExportStep::Rows(ExportReader {
             part,
             rows: part.rows(&pinned.engine, &pinned.snapshot, pinned.state.row.floor),
+            values: ValueReader::default(),
             kept: None,
         })
     }
@@ -91,9 +95,9 @@ impl Export {
 
 impl ExportReader {
     /// Returns the number of rows added. 0 means that none are left.
-    fn fill(&mut self, chunk: &mut ChunkBuilder, floor: i64) -> Result<u64, StoreFailure> {
+    fn fill(&mut self, chunk: &mut ChunkBuilder, pinned: &Pinned) -> Result<u64, StoreFailure> {
         let mut rows = 0;
-        while let Some((key, value)) = self.next(floor)? {
+        while let Some((key, value)) = self.next(pinned)? {
             if rows > 0 && chunk.len_with(&key, &value) > CHUNK_BYTES {
                 self.kept = Some((key, value));
                 break;
@@ -104,13 +108,19 @@ impl ExportReader {
         Ok(rows)
     }
 
-    fn next(&mut self, floor: i64) -> Result<Option<(Bytes, Bytes)>, StoreFailure> {
+    fn next(&mut self, pinned: &Pinned) -> Result<Option<(Bytes, Bytes)>, StoreFailure> {
         if let Some(kept) = self.kept.take() {
             return Ok(Some(kept));
         }
         for row in self.rows.by_ref() {
             let (key, value) = row?;
-            if self.part.takes(&key, floor)? {
+            if self.part == StatePart::Current {
+                let record = self
+                    .values
+                    .load(&pinned.engine, &pinned.snapshot, &key, Head::parse(value)?)?;
+                return Ok(Some((key, record.into_raw())));
+            }
+            if self.part.takes(&key, pinned.state.row.floor)? {
                 return Ok(Some((key, value)));
             }
         }

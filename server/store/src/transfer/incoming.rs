@@ -8,6 +8,7 @@ use super::part::StatePart;
 use crate::apply::Applier;
 use crate::engine::{Engine, completeness};
 use crate::pinned::{Pinned, read_state};
+use crate::schema::record::Record;
 use crate::schema::{cleaned, damaged, format, installed};
 use crate::state::State;
 use crate::state_dir::{StateDir, sync_tree};
@@ -169,6 +170,12 @@ impl Incoming {
         if self.piece.is_empty() {
             return Ok(());
         }
+        if part == StatePart::Current {
+            let mut rows = self.piece.drain(..);
+            return self
+                .engine
+                .ingest_current(|write| rows.try_for_each(|(key, raw)| write(key, Record::parse(raw)?)));
+        }
         let mut tables = part.keyspace(&self.engine).start_ingestion()?;
         for (key, value) in self.piece.drain(..) {
             tables.write(key, value)?;
@@ -231,7 +238,7 @@ impl Applier {
 
 fn swap(shared: &Shared, received: Received) -> Result<(), StoreFailure> {
     let live = shared.newest();
-    format::mark_installed(shared.dir())?;
+    format::mark_installed(shared.dir(), shared.options().separates_values)?;
     let state_dir = received.state_dir.install_after(&live.engine.state_dir)?;
     let engine = Engine::open(state_dir, shared.options()).map_err(|why| match why {
         OpenError::Failure(why) => why,

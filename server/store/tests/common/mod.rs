@@ -38,6 +38,24 @@ impl Fixture {
         Self::open(tempfile::tempdir().expect("a folder"), 0)
     }
 
+    pub fn with_format(separates_values: bool) -> Self {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (store, applier) = Store::open(
+            dir.path(),
+            &Options {
+                separates_values,
+                ..options()
+            },
+        )
+        .expect("the store opens");
+        Self {
+            dir,
+            store,
+            applier,
+            index: 0,
+        }
+    }
+
     pub fn open(dir: TempDir, index: u64) -> Self {
         let (store, applier) = Store::open(dir.path(), &options()).expect("the store opens");
         Self {

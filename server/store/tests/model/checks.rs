@@ -186,7 +186,7 @@ pub fn transferred(mut source: Fixture, elsewhere: bool) -> Fixture {
     let mut target = if elsewhere {
         Fixture {
             index: source.index,
-            ..Fixture::new()
+            ..Fixture::with_format(source.index.is_multiple_of(2))
         }
     } else {
         transfer(&view, &source.store, &mut source.applier);

@@ -21,7 +21,7 @@ proptest! {
 
     #[test]
     fn the_store_behaves_like_the_model(steps in steps(), seed: u64) {
-        let mut fixture = Fixture::new();
+        let mut fixture = Fixture::with_format(!seed.is_multiple_of(4));
         let mut model = Model::new();
         for batch in steps {
             fixture = step(fixture, &mut model, batch, seed);
@@ -31,7 +31,7 @@ proptest! {
 
     #[test]
     fn how_entries_are_batched_makes_no_difference(steps in steps()) {
-        let (mut whole, mut single) = (Fixture::new(), Fixture::new());
+        let (mut whole, mut single) = (Fixture::new(), Fixture::with_format(steps.len().is_multiple_of(2)));
         for batch in steps {
             if let Step::Apply(requests) = batch {
                 let together = whole.apply_all(&requests);

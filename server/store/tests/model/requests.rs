@@ -63,7 +63,12 @@ fn request() -> impl Strategy<Value = InternalRaftRequest> {
 fn put() -> impl Strategy<Value = PutRequest> {
     let lease = prop_oneof![4 => Just(0i64), 1 => 1i64..4];
     let keep = prop::bool::weighted(0.1);
-    (key(), "[a-z]{0,12}", lease, any::<bool>(), keep, keep).prop_map(
+    // Long values are on both sides of the size from which they are separated from their keys.
+    let value = prop_oneof![
+        "[a-z]{0,12}",
+        ("[a-z]", 1_022..1_030_usize).prop_map(|(letter, times)| letter.repeat(times))
+    ];
+    (key(), value, lease, any::<bool>(), keep, keep).prop_map(
         |(key, value, lease, prev_kv, ignore_value, ignore_lease)| PutRequest {
             key,
             value: if ignore_value { Bytes::new() } else { value.into() },

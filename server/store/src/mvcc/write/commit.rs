@@ -26,6 +26,8 @@ pub(super) struct EncodedLogRow {
 pub(super) struct Pending {
     pub(super) state: State,
     pub(super) current: Overlay,
+    /// Keys whose replaced record belongs in `values`.
+    pub(super) separated: BTreeSet<Bytes>,
     pub(super) system: Overlay,
     pub(super) log: Vec<EncodedLogRow>,
     pub(super) history: Vec<generation::HistoryRow>,
@@ -39,6 +41,7 @@ impl Pending {
         Self {
             state,
             current: Overlay::new(),
+            separated: BTreeSet::new(),
             system: Overlay::new(),
             log: Vec::with_capacity(rows),
             history: Vec::with_capacity(rows),
@@ -61,6 +64,7 @@ impl Writer {
         let Pending {
             state,
             current,
+            separated,
             system,
             log,
             history,
@@ -68,15 +72,14 @@ impl Writer {
         } = pending;
         let engine = &self.committed.engine;
         engine.seal_full_memtables()?;
-        let rows = current.len() + system.len() + log.len() + chunks.len() + 1;
+        let rows = current.len() + separated.len() + system.len() + log.len() + chunks.len() + 1;
         let batch = OwnedWriteBatch::with_capacity(engine.database.clone(), rows);
         let mut batch = batch.durability(Some(PersistMode::Buffer));
-        for (keyspace, overlay) in [(&engine.current, current), (&engine.system, system)] {
-            for (key, value) in overlay {
-                match value {
-                    Some(value) => batch.insert(keyspace, key, value),
-                    None => batch.remove(keyspace, key),
-                }
+        engine.write_current(&mut batch, current, |key| separated.contains(key))?;
+        for (key, value) in system {
+            match value {
+                Some(value) => batch.insert(&engine.system, key, value),
+                None => batch.remove(&engine.system, key),
             }
         }
         let changes = Changes {

@@ -108,6 +108,9 @@ impl Writer {
         if let Some(previous) = previous {
             state.row.current_bytes -= version_bytes(key, previous);
             state.row.log_bytes += version_bytes(key, previous);
+            if self.committed.engine.is_separated(key, previous) {
+                self.pending.separated.insert(key.clone());
+            }
             self.pending.history.push(generation::HistoryRow {
                 key: key.clone(),
                 superseding: at,
