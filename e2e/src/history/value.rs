@@ -8,18 +8,23 @@ use crate::random::Random;
 pub const CORRUPT: u64 = u64::MAX;
 /// One value in this many is large, so that snapshots and logs reach a realistic size.
 const LARGE_ONE_IN: u64 = 64;
+/// One large value in this many is as large as the largest objects of Kubernetes usually are.
+const HUGE_ONE_IN: u64 = 16;
 const SMALL_BYTES_MAX: u64 = 64;
 const LARGE_BYTES_MAX: u64 = 6_000;
+const HUGE_BYTES_MAX: u64 = 300_000;
 
 pub fn bytes(number: u64) -> Bytes {
     let mut random = Random::new(number);
-    let longest = if random.below(LARGE_ONE_IN) == 0 {
+    let longest = if random.below(LARGE_ONE_IN) != 0 {
+        SMALL_BYTES_MAX
+    } else if random.below(HUGE_ONE_IN) != 0 {
         LARGE_BYTES_MAX
     } else {
-        SMALL_BYTES_MAX
+        HUGE_BYTES_MAX
     };
     let padding = random.below(longest) as usize;
-    format!("{number}:{:x>padding$}", "").into()
+    format!("{number}:{}", "x".repeat(padding)).into()
 }
 
 pub fn parse(wire: &[u8]) -> u64 {
