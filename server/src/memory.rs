@@ -3,6 +3,7 @@
 use std::fs::read_to_string;
 use std::path::Path;
 
+use taffrail_consensus::BufferSizes;
 use taffrail_store::Options;
 use taffrail_store::backup::RestoreOptions;
 
@@ -38,6 +39,11 @@ impl MemoryLimit {
     /// Returns the memory for all requests and responses.
     pub fn request_budget_bytes(self) -> usize {
         usize::try_from(self.bytes / 4).unwrap_or(usize::MAX / 4)
+    }
+
+    /// Raft's queues and buffers use about an eighth of the memory.
+    pub fn raft_buffers(self) -> BufferSizes {
+        BufferSizes::within(self.bytes / 8)
     }
 
     /// Returns how many compares and operations one transaction may have.

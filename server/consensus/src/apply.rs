@@ -12,8 +12,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use openraft::storage::ApplyResponder;
 use taffrail_store::{Applied, Content, Entry, StoreFailure};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+use crate::buffers::ByteLimit;
 use crate::forward::PendingForwards;
 use crate::log::{DurableIndex, entry_bytes};
 use crate::membership;
@@ -27,7 +28,7 @@ use crate::worker::{WaitingJobs, Work, Worker, WorkerThread};
 /// Maximum number of entries that are applied to the store in one batch.
 pub const BATCH_ENTRIES_MAX: usize = 512;
 /// Maximum size of these entries. A single larger entry is applied alone.
-pub const BATCH_BYTES_MAX: usize = 4 << 20;
+const BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// Work for the apply thread.
 pub enum ApplyJob {
@@ -41,36 +42,30 @@ pub enum ApplyJob {
 
 /// Jobs waiting for the apply thread.
 const JOBS_MAX: usize = 256;
-/// Limit for the bytes of entries that wait for the apply thread or are being applied. A single larger job is applied
-/// alone. The store may lag behind the log for a long time. By then the log has evicted these entries from its cache,
-/// so they take additional memory.
-const WAITING_BYTES_MAX: usize = 32 << 20;
 
 /// The bounded queue of the apply thread.
 pub struct ApplyQueue<W: Work<Job = ApplyJob> = ApplyThread> {
     worker: Worker<W>,
-    room_bytes: Arc<Semaphore>,
+    room_bytes: ByteLimit,
 }
 
 impl<W: Work<Job = ApplyJob>> ApplyQueue<W> {
-    pub fn new(work: W) -> (Self, WorkerThread<W>) {
+    pub fn new(work: W, bytes_max: usize) -> (Self, WorkerThread<W>) {
         let (worker, thread) = Worker::new(work, JOBS_MAX);
-        let room_bytes = Arc::new(Semaphore::new(WAITING_BYTES_MAX));
+        let room_bytes = ByteLimit::new(bytes_max);
         (Self { worker, room_bytes }, thread)
     }
 
     /// Queues entries. Waits until there is room for them.
     pub async fn apply(&self, mut entries: ApplyBatch) -> io::Result<()> {
-        let bytes = entries.bytes().min(WAITING_BYTES_MAX) as u32;
-        let room = self.room_bytes.clone().acquire_many_owned(bytes).await;
-        entries.room.push(room.map_err(io::Error::other)?);
+        let room = self.room_bytes.reserve(entries.bytes()).await;
+        entries.room.push(room);
         self.send(ApplyJob::Entries(entries)).await
     }
 
     /// Applies entries on this thread if nothing else waits, and otherwise queues them.
     pub async fn apply_here(&self, mut entries: ApplyBatch) -> io::Result<()> {
-        let bytes = entries.bytes().min(WAITING_BYTES_MAX) as u32;
-        let Ok(room) = self.room_bytes.clone().try_acquire_many_owned(bytes) else {
+        let Some(room) = self.room_bytes.try_reserve(entries.bytes()) else {
             return self.apply(entries).await;
         };
         entries.room.push(room);
@@ -308,7 +303,7 @@ mod tests {
     #[tokio::test]
     async fn the_bytes_of_waiting_entries_are_limited() {
         let job = || {
-            let content = Content::Request(Bytes::from(vec![0; WAITING_BYTES_MAX / 2 + 1]));
+            let content = Content::Request(Bytes::from(vec![0; 501]));
             ApplyBatch {
                 entries: vec![Entry {
                     position: Position::default(),
@@ -322,7 +317,7 @@ mod tests {
             type Job = ApplyJob;
             fn work(&mut self, _: ApplyJob, _: &mut WaitingJobs<'_, ApplyJob>) {}
         }
-        let (jobs, thread) = ApplyQueue::new(Idle);
+        let (jobs, thread) = ApplyQueue::new(Idle, 1000);
         jobs.apply(job()).await.unwrap();
         let mut second = std::pin::pin!(jobs.apply(job()));
         assert!(second.as_mut().now_or_never().is_none());

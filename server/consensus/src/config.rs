@@ -8,6 +8,7 @@ use std::time::Duration;
 use openraft::{Config, SnapshotPolicy};
 use tokio::time::Instant;
 
+use crate::buffers::BufferSizes;
 use crate::error::StartError;
 use crate::peer::{Peer, PeerIdentity, Timing};
 
@@ -37,6 +38,7 @@ pub struct NodeSettings {
     /// Entries that stay in the log although a raft snapshot covers them.
     pub snapshot_catchup_entries: u64,
     pub log: LogSizes,
+    pub buffers: BufferSizes,
     /// Skips every fsync. Data may be lost on power failure.
     pub unsafe_no_fsync: bool,
 }
@@ -49,23 +51,38 @@ pub struct ForceNewCluster {
     pub peer_urls_are_explicit: bool,
 }
 
-/// Sizes of the raft log in bytes. The defaults suit every cluster. Simulations use smaller ones, to reach the limits.
+/// Sizes of the raft log in bytes. Simulations use small ones, to reach the limits.
 #[derive(Debug, Clone)]
 pub struct LogSizes {
     pub segment_bytes: u64,
     /// Limit for what one fsync may cover.
     pub batch_bytes_max: usize,
+    /// Limit for the newest entries, which are kept in memory.
+    pub cache_bytes_max: usize,
+    /// A log that exceeds this size on disk is purged to half of it, unless a follower needs the entries.
+    pub purge_above_bytes: u64,
     /// Up to this size on disk, the log keeps entries for members that lag. Raft itself may need more.
     pub kept_bytes_max: u64,
 }
 
-impl Default for LogSizes {
-    fn default() -> Self {
+impl LogSizes {
+    /// Returns the sizes for a store with this quota, or without one.
+    pub fn new(quota_bytes: Option<u64>, buffers: BufferSizes) -> Self {
+        let quota_bytes = quota_bytes.unwrap_or(8 << 30);
         LogSizes {
             segment_bytes: 16 << 20,
-            batch_bytes_max: 8 << 20,
-            kept_bytes_max: 512 << 20,
+            batch_bytes_max: buffers.log_batch_bytes(),
+            cache_bytes_max: buffers.log_cache_bytes(),
+            purge_above_bytes: (quota_bytes / 16).clamp(64 << 20, 512 << 20),
+            // Enough for a follower that receives a full store twice as fast as clients write.
+            kept_bytes_max: (quota_bytes / 2).max(512 << 20),
         }
+    }
+}
+
+impl Default for LogSizes {
+    fn default() -> Self {
+        Self::new(None, BufferSizes::default())
     }
 }
 
@@ -90,6 +107,7 @@ impl Default for NodeSettings {
             snapshot_count_entries: 10_000,
             snapshot_catchup_entries: 5_000,
             log: LogSizes::default(),
+            buffers: BufferSizes::default(),
             unsafe_no_fsync: false,
         }
     }

@@ -8,6 +8,7 @@
 //! makes it durable. Once it is committed, `state_machine` passes it to the `apply` thread, which answers.
 
 mod apply;
+mod buffers;
 mod config;
 mod error;
 mod forward;
@@ -35,6 +36,7 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
+pub use buffers::BufferSizes;
 pub use config::{ForceNewCluster, LogSizes, NodeConfig, NodeSettings};
 pub use error::{ChangeError, ConsensusError, MoveLeaderError, PeerRequestError, StartError};
 pub use leadership::Follower;

@@ -17,6 +17,7 @@ use taffrail_store::ApplyResult;
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::Code;
 
+use crate::buffers::{ByteLimit, hold_until};
 use crate::error::{ConsensusError, PeerRequestError};
 use crate::forward::{ForwardError, Forwarder};
 use crate::log::Log;
@@ -56,6 +57,8 @@ pub(crate) struct NodeInner {
     pub failure: FatalCause,
     pub registry: Arc<PeerRegistry>,
     pub state: Arc<dyn StateReader>,
+    /// Limits the proposals that this member has passed to raft as the leader, its own and forwarded ones.
+    pub proposals: ByteLimit,
     pub forwarder: Forwarder,
     pub handler: Arc<OnceLock<Arc<dyn PeerRequestHandler>>>,
     /// Locked during a change of the membership.
@@ -124,6 +127,7 @@ impl Node {
     /// Returns None if raft did not append the request because this member no longer leads.
     async fn append(&self, request: Bytes) -> Option<Result<ApplyResult, ConsensusError>> {
         let raft = &self.inner.raft;
+        let permit = self.inner.proposals.reserve(request.len()).await;
         let (responder, mut outcome) = ProgressResponder::complete_only();
         // Raft's queue nearly always has room. Waiting for some takes a future of more than 1 KiB, which thousands of
         // proposals would otherwise keep until they are applied.
@@ -141,7 +145,7 @@ impl Node {
         if sent.is_err() {
             return Some(Err(ConsensusError::Stopped));
         }
-        match written(outcome.await) {
+        match written(hold_until(permit, outcome).await) {
             Err(ConsensusError::NoLeader) => None,
             result => Some(result),
         }
@@ -257,6 +261,7 @@ impl Node {
             registry: inner.registry.clone(),
             state: inner.state.clone(),
             shared: inner.shared.clone(),
+            proposals: inner.proposals.clone(),
             readers: inner.readers.clone(),
             handler: inner.handler.clone(),
             node: Arc::downgrade(inner),

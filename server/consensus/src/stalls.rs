@@ -60,12 +60,17 @@ impl Node {
     /// Raft does not purge entries that are being sent to a follower. A follower that stores entries more slowly than
     /// they arrive keeps the log growing. Once the log is too large, the follower gets the whole state instead.
     fn send_laggards_a_snapshot(&self) {
-        if !self.with_log(crate::log::Log::is_large).unwrap_or(false) {
-            return;
-        }
         let raft = &self.inner.raft;
         let snapshot = position_or_none(raft.metrics().borrow_watched().snapshot.as_ref());
         let kept_from = snapshot.index.saturating_sub(raft.config().max_in_snapshot_log_to_keep);
+        self.abandon_followers_before(kept_from);
+    }
+
+    /// Stops sending entries to followers that lack this one, if the log is too large to wait for them.
+    pub(crate) fn abandon_followers_before(&self, kept_from: u64) {
+        if !self.with_log(crate::log::Log::is_large).unwrap_or(false) {
+            return;
+        }
         for (id, follower) in self.followers().unwrap_or_default() {
             if follower.matched_index < kept_from {
                 self.inner.registry.too_far_behind(id).notify_waiters();
@@ -79,7 +84,7 @@ impl Node {
     }
 
     /// Returns None once the node has stopped.
-    fn with_log<T>(&self, ask: impl FnOnce(&crate::log::Log) -> T) -> Option<T> {
+    pub(crate) fn with_log<T>(&self, ask: impl FnOnce(&crate::log::Log) -> T) -> Option<T> {
         let open = self
             .inner
             .open

@@ -7,6 +7,7 @@ use taffrail_store::Position;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::apply::{ApplyQueue, ApplyThread, OnlyMember, is_only_member};
+use crate::buffers::ByteLimit;
 use crate::config::{NodeConfig, NodeSettings};
 use crate::error::StartError;
 use crate::forward::{Forwarder, PendingForwards};
@@ -24,6 +25,7 @@ use crate::stalls::watch_stalls;
 use crate::state::{AppliedState, Apply, ReplicatedState, StateReader};
 use crate::state_machine::{DurableSnapshotBuilder, Snapshots, StateMachine, persist};
 use crate::storage::LogStorage;
+use crate::trim::limit_log_size;
 
 impl Node {
     /// Opens the log, replays what the store has not applied yet, and takes part in elections.
@@ -71,6 +73,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
     let NodeSettings {
         snapshot_count_entries,
         elect_early,
+        buffers,
         ..
     } = config.settings;
     let (timing, raft_config) = (config.settings.timing(), config.settings.raft()?);
@@ -114,6 +117,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
     let registry = PeerRegistry::new(
         config.identity,
         timing,
+        buffers,
         dialer,
         state.clone(),
         failure.clone(),
@@ -141,7 +145,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
         failure: failure.clone(),
         metrics: metrics.clone(),
     };
-    let (jobs, applying) = ApplyQueue::new(applying);
+    let (jobs, applying) = ApplyQueue::new(applying, buffers.apply_queue_bytes());
     let apply_closed = spawn("apply", move || applying.run())?;
     let machine = StateMachine {
         shared: shared.clone(),
@@ -161,6 +165,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
     };
 
     let storage = LogStorage {
+        buffers,
         log: log.clone(),
         shared: shared.clone(),
     };
@@ -197,6 +202,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
         raft,
         shared,
         failure,
+        proposals: ByteLimit::new(buffers.proposals_bytes()),
         forwarder: Forwarder::new(registry.clone(), waiters),
         registry,
         state,
@@ -213,6 +219,7 @@ pub(crate) async fn start(config: NodeConfig, parts: NodeParts) -> Result<Node, 
     tokio::spawn(ping_peers(Arc::downgrade(&inner)));
     tokio::spawn(manage_members(Arc::downgrade(&inner)));
     tokio::spawn(watch_stalls(Arc::downgrade(&inner)));
+    tokio::spawn(limit_log_size(Arc::downgrade(&inner)));
     let node = Node { inner };
     node.elect_early(founded && elect_early).await;
     Ok(node)

@@ -8,7 +8,7 @@ use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
-use crate::apply::{ApplyBatch, ApplyJob, ApplyQueue, BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, gone};
+use crate::apply::{ApplyBatch, ApplyJob, ApplyQueue, BATCH_ENTRIES_MAX, gone};
 use crate::log::{Log, entry_bytes};
 use crate::membership;
 use crate::metrics::NodeMetrics;
@@ -63,7 +63,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             bytes += entry_bytes(&entry);
             job.entries.push(entry);
             job.responders.push(responder);
-            if job.entries.len() >= BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
+            if job.entries.len() >= BATCH_ENTRIES_MAX || bytes >= self.registry.buffers.message_bytes {
                 self.jobs.apply(std::mem::take(&mut job)).await?;
                 bytes = 0;
             }

@@ -11,6 +11,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use taffrail_store::{Content, Entry};
 
+use crate::buffers::BufferSizes;
 use crate::log::Log;
 use crate::membership;
 use crate::shared::NodeState;
@@ -18,14 +19,10 @@ use crate::types::{
     LogId, RaftEntry, Request, TypeConfig, Vote, log_id, position, position_or_none, raft_vote, saved_vote,
 };
 
-/// Bytes of entries in one message to a peer. This is far below any message limit, whatever the number of entries.
-const REPLICATION_BYTES_MAX: usize = 4 << 20;
-/// Bytes of entries that are read at a time for the state machine.
-const APPLY_BYTES_MAX: usize = 4 << 20;
-
 #[derive(Clone)]
 pub(crate) struct LogStorage {
     pub log: Log,
+    pub buffers: BufferSizes,
     pub shared: Arc<NodeState>,
 }
 
@@ -51,7 +48,7 @@ impl RaftLogReader<TypeConfig> for LogStorage {
     /// Returns nothing if the first entry is gone. A stream to a follower that has failed may continue to read for a
     /// moment while the log is purged, and later entries do not follow what it has sent.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
-        let entries = self.read(start, end, REPLICATION_BYTES_MAX)?;
+        let entries = self.read(start, end, self.buffers.message_bytes)?;
         let is_there = entries.first().is_some_and(|entry| entry.log_id.index() == start);
         Ok(if is_there { entries } else { Vec::new() })
     }
@@ -65,7 +62,7 @@ impl RaftLogReader<TypeConfig> for LogStorage {
         let (start, end) = bounds(&range);
         let log = self.clone();
         let parts = futures::stream::try_unfold(start, move |next| {
-            let part = log.read(next, end, APPLY_BYTES_MAX);
+            let part = log.read(next, end, log.buffers.message_bytes);
             async move {
                 let part = part?;
                 let after = next + part.len() as u64;

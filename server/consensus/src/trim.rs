@@ -1,49 +1,71 @@
-//! Purges the raft log early, to free disk space.
+//! Purges the raft log by its size on disk. Raft itself purges only by the number of entries.
 
+use std::sync::Weak;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 
 use crate::Node;
-use crate::leadership::Follower;
+use crate::log::Log;
+use crate::node::NodeInner;
 use crate::types::position_or_none;
 
-/// Longer than any working disk takes to make the state durable.
-const SNAPSHOT_WAIT_MAX: Duration = Duration::from_secs(30);
+/// Checks once per heartbeat, until the node is dropped.
+pub async fn limit_log_size(inner: Weak<NodeInner>) {
+    while let Some(inner) = inner.upgrade() {
+        let timing = inner.registry.timing;
+        Node { inner }.trim_log().await;
+        timing.wait_for_tick(Duration::ZERO).await;
+    }
+}
 
 impl Node {
-    /// Purges the entries that are applied here and stored by all members that are in contact with this leader. Usually
-    /// thousands are kept, so that a member that was away can catch up with them.
-    pub async fn trim_log(&self) {
-        let applied_index = self.progress().applied_index;
-        let raft = &self.inner.raft;
-        if raft.trigger().snapshot().await.is_err() {
+    /// While the disk is short of space, the log keeps no segments for members that are away.
+    pub fn set_disk_short(&self, is_short: bool) {
+        self.with_log(|log| log.set_disk_short(is_short));
+    }
+
+    async fn trim_log(&self) {
+        let Some(wanted) = self.excess_up_to(self.progress().applied_index) else {
             return;
-        }
-        let mut metrics = raft.metrics();
-        let durable = async {
-            while position_or_none(metrics.borrow_watched().snapshot.as_ref()).index < applied_index {
-                if metrics.changed().await.is_err() {
-                    return;
-                }
-            }
         };
-        if tokio::time::timeout(SNAPSHOT_WAIT_MAX, durable).await.is_err() {
+        let covered = self.snapshot_up_to(wanted).await;
+        // A follower may have returned in the meantime.
+        let Some(up_to) = self.excess_up_to(covered) else {
             return;
+        };
+        // openraft counts entries from zero. This fails only if the node has stopped, which is noticed elsewhere.
+        let _ = self.inner.raft.trigger().purge_log(up_to - 1).await;
+        self.abandon_followers_before(up_to);
+    }
+
+    /// Returns the index up to which the log should be purged. Followers that are in contact or receive a snapshot
+    /// keep their entries until the log is too large for that.
+    fn excess_up_to(&self, index_max: u64) -> Option<u64> {
+        let excess = self.with_log(|log| log.excess_up_to(index_max))??;
+        if self.with_log(Log::is_large)? {
+            return Some(excess);
+        }
+        if self.inner.registry.needs_log() {
+            return None;
         }
         let timeout = self.inner.registry.timing.election;
         let followers = self.followers().unwrap_or_default();
-        let active_peers = followers.values().filter(|follower| follower.answers_within(timeout));
-        let held_index = active_peers.map(|Follower { matched_index, .. }| *matched_index).min();
-        let purged_index = held_index.map_or(applied_index, |held| held.min(applied_index));
-        tracing::info!(
-            purged_index,
-            "the disk is nearly full, purging old entries of the raft log"
-        );
-        // openraft counts entries from zero.
-        if let Some(up_to) = purged_index.checked_sub(1) {
-            // This fails only if the node has stopped, which is noticed elsewhere.
-            let _ = raft.trigger().purge_log(up_to).await;
+        let active = followers.values().filter(|follower| follower.answers_within(timeout));
+        let index_max = active.map(|follower| follower.matched_index).fold(excess, u64::min);
+        self.with_log(|log| log.excess_up_to(index_max))?
+    }
+
+    /// Takes a raft snapshot unless the last one covers this index. Waits for it at most one heartbeat, and returns
+    /// the last index that is covered by then.
+    async fn snapshot_up_to(&self, index: u64) -> u64 {
+        let raft = &self.inner.raft;
+        let mut metrics = raft.metrics();
+        let covered_index = || position_or_none(raft.metrics().borrow_watched().snapshot.as_ref()).index;
+        if covered_index() < index && raft.trigger().snapshot().await.is_ok() {
+            let covered = async { while covered_index() < index && metrics.changed().await.is_ok() {} };
+            let _ = tokio::time::timeout(self.inner.registry.timing.heartbeat, covered).await;
         }
+        covered_index()
     }
 }

@@ -92,6 +92,8 @@ impl Config {
         let features = features::table(settings, &version)?;
         let is_on = |name: &str| features.iter().any(|feature| feature.name == name && feature.enabled);
         let bootstrap = BootstrapConfig::new(settings, &name)?;
+        let memory = memory_limit(number_flag(settings, "max-memory-bytes")?);
+        let quota_bytes = quota(number_flag(settings, "quota-backend-bytes")?);
         let node = NodeSettings {
             force_new_cluster: bool_flag(settings, "force-new-cluster")?.then(|| ForceNewCluster {
                 peer_urls: bootstrap.peer_urls.clone(),
@@ -103,10 +105,10 @@ impl Config {
             elect_early: bool_flag(settings, "initial-election-tick-advance")?,
             snapshot_count_entries: number_flag::<u64>(settings, "snapshot-count")?.max(1),
             snapshot_catchup_entries: number_flag(settings, "snapshot-catchup-entries")?,
-            log: LogSizes::default(),
+            log: LogSizes::new(quota_bytes, memory.raft_buffers()),
+            buffers: memory.raft_buffers(),
             unsafe_no_fsync: bool_flag(settings, "unsafe-no-fsync")?,
         };
-        let memory = memory_limit(number_flag(settings, "max-memory-bytes")?);
         let api = ApiConfig {
             txn_ops_max: number_flag(settings, "max-txn-ops")?,
             storage_version: storage_version_of(&version),
@@ -136,7 +138,7 @@ impl Config {
                 strict: bool_flag(settings, "strict-reconfig-check")?,
                 learners_max: number_flag(settings, "max-learners")?,
             },
-            quota_bytes: quota(number_flag(settings, "quota-backend-bytes")?),
+            quota_bytes,
             auto_compaction: auto_compaction(settings)?,
             warning_apply_duration: duration_flag(settings, "warning-apply-duration")?,
             watch_progress_interval: watch_progress_interval(settings)?,

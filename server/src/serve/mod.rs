@@ -101,12 +101,7 @@ impl Listeners {
     /// Serves peers as soon as the node runs, because electing a leader needs them.
     pub fn serve_peers(&mut self, service: &PeerService, member: &Member, config: &Config) -> Peers {
         let pages = taffrail_api::peer_routes(member.clone(), config.api.storage_version.clone());
-        Peers::serve(
-            std::mem::take(&mut self.peer),
-            service,
-            &pages,
-            config.node.election_timeout,
-        )
+        Peers::serve(std::mem::take(&mut self.peer), service, &pages, &config.node)
     }
 
     /// Serves metrics and health at once. Clients wait in the kernel's queue until [`Serving::open`].

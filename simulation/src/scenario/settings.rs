@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use taffrail_consensus::{LogSizes, NodeSettings};
+use taffrail_consensus::{BufferSizes, LogSizes, NodeSettings};
 use taffrail_e2e::load;
 use taffrail_e2e::random::Random;
 use taffrail_member::Limits;
@@ -42,8 +42,11 @@ impl Settings {
             log: LogSizes {
                 segment_bytes: (4 * KIB) << random.below(7),
                 batch_bytes_max: random.weighted(&[(1, 1), (1, 1_000), (3, 8 << 20)]),
+                cache_bytes_max: random.weighted(&[(1, 4 << 10), (2, 8 << 20)]),
+                purge_above_bytes: (32 * KIB) << random.below(10),
                 ..LogSizes::default()
             },
+            buffers: BufferSizes::within(random.weighted(&[(1, 8 << 20), (2, u64::MAX)])),
             ..NodeSettings::default()
         };
         let store = Options {

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use crate::buffers::ByteLimit;
 use crate::node::Raft;
 use crate::types::{Request, leader_of};
 
@@ -19,21 +20,23 @@ const REPLIES_AHEAD_MAX: usize = 64;
 
 pub fn serve(
     raft: Raft,
+    limit: ByteLimit,
     mut requests: BoxStream<'static, pb::ForwardRequest>,
 ) -> ReceiverStream<Result<pb::ForwardReply, Status>> {
     let (replies, stream) = mpsc::channel(REPLIES_AHEAD_MAX);
     tokio::spawn(async move {
         while let Some(request) = requests.next().await {
             for proposal in request.proposals {
-                append(&raft, proposal, &replies).await;
+                append(&raft, &limit, proposal, &replies).await;
             }
         }
     });
     ReceiverStream::new(stream)
 }
 
-async fn append(raft: &Raft, proposal: pb::Proposal, replies: &ReplySender) {
+async fn append(raft: &Raft, limit: &ByteLimit, proposal: pb::Proposal, replies: &ReplySender) {
     let pb::Proposal { id, term, content } = proposal;
+    let permit = limit.reserve(content.len()).await;
     let only = leader_of(term);
     let (responder, outcome) = ProgressResponder::complete_only();
     let sent = raft
@@ -46,7 +49,9 @@ async fn append(raft: &Raft, proposal: pb::Proposal, replies: &ReplySender) {
     }
     let replies = replies.clone();
     tokio::spawn(async move {
-        match outcome.await {
+        let outcome = outcome.await;
+        drop(permit);
+        match outcome {
             Ok(Ok(_)) => {}
             Ok(Err(ClientWriteError::ForwardToLeader(_))) => reply(&replies, refused(id, term)).await,
             _ => reply(&replies, unknown(id, term)).await,

@@ -15,15 +15,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use taffrail_proto::taffrailpb as pb;
 use taffrail_store::ApplyResult;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
+use crate::buffers::ByteLimit;
 use crate::peer::{ChannelKind, PeerRegistry, within};
 
 pub use waiters::{ForwardError, PendingForwards};
 
-/// Proposals waiting for the stream. The proposer limits their bytes.
+/// Proposals waiting for the stream.
 const QUEUE_PROPOSALS_MAX: usize = 65_536;
 /// Proposals in one message.
 const MESSAGE_PROPOSALS_MAX: usize = 512;
@@ -34,7 +35,22 @@ const MESSAGES_AHEAD_MAX: usize = 4;
 pub struct Forwarder {
     registry: Arc<PeerRegistry>,
     pub waiters: Arc<PendingForwards>,
-    queues: Mutex<HashMap<u64, mpsc::Sender<pb::Proposal>>>,
+    queues: Mutex<HashMap<u64, ProposalQueue>>,
+}
+
+/// Each leader has a limit of its own, so that one that hangs does not block proposals to its successor.
+type ProposalQueue = (mpsc::Sender<pb::Proposal>, ByteLimit);
+
+/// A proposal that counts against the limit of its queue until it is sent or dropped.
+struct QueuedContent {
+    content: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for QueuedContent {
+    fn as_ref(&self) -> &[u8] {
+        &self.content
+    }
 }
 
 impl Forwarder {
@@ -49,21 +65,27 @@ impl Forwarder {
     /// Sends a proposal to the leader of this term, and waits until it is applied here.
     pub async fn forward(&self, leader: u64, term: u64, id: u64, content: Bytes) -> Result<ApplyResult, ForwardError> {
         let mut waiting = self.waiters.wait(id, term);
+        let (queue, limit) = self.queue(leader);
+        let content = tokio::select! {
+            biased;
+            permit = limit.reserve(content.len()) => Bytes::from_owner(QueuedContent { content, _permit: permit }),
+            _ = &mut waiting.answer => return Err(ForwardError::NotAppended),
+        };
         let proposal = pb::Proposal { id, term, content };
-        if self.queue(leader).send(proposal).await.is_err() {
+        if queue.send(proposal).await.is_err() {
             return Err(ForwardError::NotAppended);
         }
         // The sender is dropped without an answer only if the node stops.
         (&mut waiting.answer).await.unwrap_or(Err(ForwardError::Unknown))
     }
 
-    fn queue(&self, leader: u64) -> mpsc::Sender<pb::Proposal> {
+    fn queue(&self, leader: u64) -> ProposalQueue {
         let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
         let start = || {
             let (queue, proposals) = mpsc::channel(QUEUE_PROPOSALS_MAX);
             let sending = send(self.registry.clone(), self.waiters.clone(), leader, proposals);
             self.registry.runtime.spawn(sending);
-            queue
+            (queue, ByteLimit::new(self.registry.buffers.forward_queue_bytes()))
         };
         queues.entry(leader).or_insert_with(start).clone()
     }

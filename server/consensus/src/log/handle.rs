@@ -25,6 +25,7 @@ pub(crate) struct Log {
     memory: Arc<Mutex<LogMemory>>,
     durable: Arc<DurableIndex>,
     writer: Worker<LogWriter>,
+    purge_above_bytes: u64,
     kept_bytes_max: u64,
 }
 
@@ -51,7 +52,7 @@ impl Log {
         };
         let spares = Spares::new(disk.clone(), &options).map_err(io)?;
         let commands_max = options.queue_commands_max;
-        let kept_bytes_max = options.kept_bytes_max;
+        let (purge_above_bytes, kept_bytes_max) = (options.purge_above_bytes, options.kept_bytes_max);
         let LogMemory {
             vote,
             committed,
@@ -85,6 +86,7 @@ impl Log {
             memory,
             durable,
             writer,
+            purge_above_bytes,
             kept_bytes_max,
         };
         Ok((log, thread))
@@ -174,6 +176,24 @@ impl Log {
     /// Returns whether the log is too large to keep entries for a member that lags.
     pub fn is_large(&self) -> bool {
         self.memory().bytes() > self.kept_bytes_max
+    }
+
+    /// Returns the index up to which the log should be purged because of its size, at most `index_max`.
+    pub fn excess_up_to(&self, index_max: u64) -> Option<u64> {
+        let memory = self.memory();
+        let bytes_max = if memory.is_disk_short {
+            0
+        } else {
+            self.purge_above_bytes
+        };
+        if memory.bytes() <= bytes_max {
+            return None;
+        }
+        memory.purge_point(bytes_max / 2, index_max)
+    }
+
+    pub fn set_disk_short(&self, is_short: bool) {
+        self.memory().is_disk_short = is_short;
     }
 
     pub fn first_index(&self) -> u64 {

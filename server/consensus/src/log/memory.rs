@@ -34,6 +34,8 @@ pub struct LogMemory {
     files: BTreeMap<u64, File>,
     /// When the current write or removal began.
     pub writing_since: Option<Instant>,
+    /// While set, the log keeps as few segments as it can.
+    pub is_disk_short: bool,
     /// openraft's own tests begin logs in the middle.
     #[cfg(test)]
     pub begins_anywhere: bool,
@@ -66,6 +68,7 @@ impl LogMemory {
             recent_bytes_max,
             files: BTreeMap::new(),
             writing_since: None,
+            is_disk_short: false,
             #[cfg(test)]
             begins_anywhere: false,
         }
@@ -82,6 +85,21 @@ impl LogMemory {
     /// Returns the size of the log on disk.
     pub fn bytes(&self) -> u64 {
         self.files.values().map(|file| file.bytes).sum()
+    }
+
+    /// Returns the last index before the newest segments that fit into `kept_bytes`, or before an earlier segment if
+    /// that would exceed `index_max`. Returns None if such a purge would free no segment.
+    pub fn purge_point(&self, kept_bytes: u64, index_max: u64) -> Option<u64> {
+        let mut bytes = 0;
+        let fitting = self.files.iter().rev().take_while(|(_, file)| {
+            bytes += file.bytes;
+            bytes <= kept_bytes
+        });
+        let (&oldest_kept, _) = fitting.last().or(self.files.last_key_value())?;
+        let needed = self.places.get((index_max + 1).checked_sub(self.first)? as usize);
+        let oldest_kept = needed.map_or(oldest_kept, |place| place.segment.min(oldest_kept));
+        let count = self.places.partition_point(|place| place.segment < oldest_kept) as u64;
+        (count > 0).then(|| self.first + count - 1)
     }
 
     pub fn forget_file(&mut self, segment: u64) {

@@ -53,6 +53,8 @@ pub(crate) struct LogOptions {
     pub queue_commands_max: usize,
     /// Bytes of commands that one fsync may cover.
     pub batch_bytes_max: usize,
+    /// See [`LogSizes::purge_above_bytes`].
+    pub purge_above_bytes: u64,
     /// Up to this size on disk, the log keeps entries for members that lag. Raft itself may need more.
     pub kept_bytes_max: u64,
     /// Fills the next segment with zeros on a thread of its own. Disabled where everything must be deterministic.
@@ -65,13 +67,16 @@ impl LogOptions {
         let LogSizes {
             segment_bytes,
             batch_bytes_max,
+            purge_above_bytes,
             kept_bytes_max,
+            cache_bytes_max,
         } = *sizes;
         Self {
             segment_bytes,
-            recent_bytes_max: 8 << 20,
+            recent_bytes_max: cache_bytes_max,
             queue_commands_max: 1024,
             batch_bytes_max,
+            purge_above_bytes,
             kept_bytes_max,
             spare_in_background: true,
             metrics,

@@ -15,9 +15,6 @@ use super::{DurableIndex, LogOptions};
 use crate::shared::FatalCause;
 use crate::worker::{WaitingJobs, Work};
 
-/// A larger buffer is freed after its batch.
-const BUFFER_KEPT_BYTES: usize = 8 << 20;
-
 pub struct LogWriter {
     pub(super) durable: Arc<DurableIndex>,
     pub(super) memory: Arc<Mutex<LogMemory>>,
@@ -215,7 +212,7 @@ impl LogWriter {
             .log_written(written - start, self.buffer.len() as u64);
         self.options.metrics.wal_fsync.observe(written.elapsed().as_secs_f64());
         current.end += self.buffer.len() as u64;
-        if self.buffer.capacity() > BUFFER_KEPT_BYTES {
+        if self.buffer.capacity() > 2 * self.options.batch_bytes_max {
             self.buffer = Vec::new();
         }
         Ok(())

@@ -21,10 +21,9 @@ use tonic::{Status, Streaming};
 use super::connection::failed;
 use super::registry::{CommitUrgency, PeerRegistry};
 use super::wire;
+use crate::buffers::ByteLimit;
 use crate::types::{LogId, TypeConfig};
 
-/// Limit for the bytes of unanswered entries to one peer. A single larger message is sent alone.
-const INFLIGHT_BYTES_MAX: usize = 16 << 20;
 /// Limit for unanswered messages to one peer.
 const INFLIGHT_MESSAGES_MAX: usize = 64;
 /// How long a commit index waits for entries that can carry it.
@@ -135,31 +134,28 @@ pub struct Answered {
 /// Messages without a reply. Replies come in the order of the messages.
 #[derive(Clone)]
 pub struct InFlight {
-    room_bytes: Arc<Semaphore>,
+    room_bytes: ByteLimit,
     room_messages: Arc<Semaphore>,
     answers: Arc<Mutex<VecDeque<PendingReply>>>,
 }
 
-impl Default for InFlight {
-    fn default() -> Self {
+impl InFlight {
+    pub fn new(bytes_max: usize) -> Self {
         Self {
-            room_bytes: Arc::new(Semaphore::new(INFLIGHT_BYTES_MAX)),
+            room_bytes: ByteLimit::new(bytes_max),
             room_messages: Arc::new(Semaphore::new(INFLIGHT_MESSAGES_MAX)),
             answers: Arc::default(),
         }
     }
-}
 
-impl InFlight {
     /// Waits for room. `round` is called once there is room.
     async fn admit(&self, bytes: usize, round: impl FnOnce() -> u64) {
-        let bytes = bytes.min(INFLIGHT_BYTES_MAX) as u32;
         let permits = (
-            self.room_bytes.clone().acquire_many_owned(bytes).await,
+            self.room_bytes.reserve(bytes).await,
             self.room_messages.clone().acquire_owned().await,
         );
         // The semaphores are never closed.
-        if let (Ok(bytes), Ok(message)) = permits {
+        if let (bytes, Ok(message)) = permits {
             self.answers().push_back(PendingReply::Real {
                 sent: Instant::now(),
                 round: round(),
@@ -314,9 +310,11 @@ mod tests {
     use crate::types::log_id;
     use taffrail_store::Position;
 
+    const INFLIGHT_BYTES_MAX: usize = 1000;
+
     #[tokio::test]
     async fn the_bytes_in_flight_are_limited() {
-        let in_flight = InFlight::default();
+        let in_flight = InFlight::new(INFLIGHT_BYTES_MAX);
         in_flight.admit(INFLIGHT_BYTES_MAX * 2, || 0).await;
         let next = tokio::spawn({
             let in_flight = in_flight.clone();
@@ -331,7 +329,7 @@ mod tests {
     #[tokio::test]
     async fn a_merged_message_is_answered_with_the_next_one() {
         let matched = log_id(Position { term: 1, index: 4 });
-        let in_flight = InFlight::default();
+        let in_flight = InFlight::new(INFLIGHT_BYTES_MAX);
         in_flight.admit(1, || 5).await;
         in_flight.merge(matched);
         in_flight.admit(1, || 6).await;
@@ -342,7 +340,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_answer_frees_the_room_of_its_own_message() {
-        let in_flight = InFlight::default();
+        let in_flight = InFlight::new(INFLIGHT_BYTES_MAX);
         in_flight.merge(None);
         in_flight.admit(INFLIGHT_BYTES_MAX, || 0).await;
         in_flight.answered();

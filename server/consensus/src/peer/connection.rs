@@ -251,7 +251,8 @@ impl PeerConnection {
         let Some(first) = input.next().await else {
             return Ok(Box::pin(futures::stream::empty()));
         };
-        let (in_flight, term) = (InFlight::default(), first.vote.leader_id().term);
+        let in_flight = InFlight::new(registry.buffers.window_bytes());
+        let term = first.vote.leader_id().term;
         let outgoing = AppendSender {
             input,
             first: Some(first),

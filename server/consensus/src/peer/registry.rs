@@ -17,6 +17,7 @@ use super::dial::{ByteStream, Dialer, dial_any};
 use super::identity::{ANY_MEMBER, PeerCaller, PeerIdentity, Refusal};
 use super::quorum::Quorum;
 use super::reverse::ReverseConnection;
+use crate::buffers::BufferSizes;
 use crate::metrics::NodeMetrics;
 use crate::removal::Removal;
 use crate::shared::FatalCause;
@@ -94,6 +95,7 @@ impl Drop for SnapshotTransfer {
 pub struct PeerRegistry {
     pub identity: PeerIdentity,
     pub timing: Timing,
+    pub buffers: BufferSizes,
     /// The runtime on which this node was started. All traffic between members runs there.
     pub runtime: Handle,
     pub metrics: Arc<NodeMetrics>,
@@ -110,6 +112,7 @@ impl PeerRegistry {
     pub fn new(
         identity: PeerIdentity,
         timing: Timing,
+        buffers: BufferSizes,
         dialer: Arc<dyn Dialer>,
         state: Arc<dyn StateReader>,
         failure: FatalCause,
@@ -118,6 +121,7 @@ impl PeerRegistry {
         Arc::new(Self {
             identity,
             timing,
+            buffers,
             metrics,
             dialer,
             state,
@@ -578,7 +582,15 @@ mod tests {
         };
         let state = Arc::new(FakeState::default());
         let metrics = Arc::new(NodeMetrics::default());
-        let registry = PeerRegistry::new(identity, timing, dialer, state, FatalCause::new(), metrics);
+        let registry = PeerRegistry::new(
+            identity,
+            timing,
+            BufferSizes::default(),
+            dialer,
+            state,
+            FatalCause::new(),
+            metrics,
+        );
         registry.update(&[(2, Peer::default())].into());
         registry
     }

@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::channel::MESSAGE_BYTES_MAX;
 use super::registry::PeerRegistry;
 use super::{reverse, wire};
+use crate::buffers::ByteLimit;
 use crate::leader_failure::LeaderStream;
 use crate::node::{NodeInner, PeerRequestHandler, Raft};
 use crate::read_index::ReadWaiter;
@@ -36,6 +37,7 @@ pub(crate) struct PeerInner {
     pub registry: Arc<PeerRegistry>,
     pub state: Arc<dyn StateReader>,
     pub shared: Arc<NodeState>,
+    pub proposals: ByteLimit,
     pub readers: mpsc::Sender<ReadWaiter>,
     pub handler: Arc<OnceLock<Arc<dyn PeerRequestHandler>>>,
     pub node: Weak<NodeInner>,
@@ -139,7 +141,8 @@ impl pb::peer_server::Peer for PeerRpc {
         let from = registry.admit(&request, true)?;
         let (caller, requests) = (registry.clone(), request.into_inner());
         let requests = readable(requests).inspect(move |_| caller.urge_commit(from));
-        Ok(registry.response(forward::leader::serve(raft.clone(), requests.boxed())))
+        let replies = forward::leader::serve(raft.clone(), self.0.proposals.clone(), requests.boxed());
+        Ok(registry.response(replies))
     }
 
     async fn read_index(&self, request: Request<pb::ReadIndexRequest>) -> GrpcResult<pb::ReadIndexReply> {

@@ -90,6 +90,7 @@ impl Home {
         let woken = runtime.spawn(async move {
             let mut parts = parts(Arc::new(home.disk.clone()), &home.state);
             parts.log.kept_bytes_max = home.kept_log_bytes_max;
+            parts.log.purge_above_bytes = home.config.settings.log.purge_above_bytes;
             parts.dialer = home.dialer.clone();
             let node = start(home.config.clone(), parts).await.unwrap();
             let service = Server::builder().add_service(Gated::new(node.peer_service(), home.gates.clone()));
@@ -406,22 +407,86 @@ async fn a_member_that_is_too_far_behind_gets_the_whole_state() {
     close(nodes).await;
 }
 
+/// Eight of these fill a segment.
+fn large_request(number: u64) -> Bytes {
+    Bytes::from(format!("{number:>8000}"))
+}
+
+async fn propose_large(living: &Living, numbers: Range<u64>) {
+    for number in numbers {
+        living
+            .node
+            .propose(number, large_request(number))
+            .await
+            .unwrap()
+            .unwrap();
+    }
+}
+
+fn segments(living: &Living) -> usize {
+    let names = living.home.disk.names();
+    names.iter().filter(|name| name.ends_with(".log")).count()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_log_is_purged_by_size_and_a_member_that_was_away_needs_one_snapshot() {
+    let mut nodes = founded_with(3, |home| home.config.settings.log.purge_above_bytes = 256 << 10).await;
+    let lead = leader(&nodes).await;
+    let away = nodes.remove((lead + 1) % 3).kill().await;
+    propose_large(&nodes[0], 0..200).await;
+    until("short logs", || nodes.iter().all(|living| segments(living) <= 4)).await;
+    assert!(nodes.iter().all(|living| segments(living) >= 2));
+
+    away.state.0.lock().unwrap().writing_takes = Duration::from_millis(5);
+    let back = away.restart().await;
+    let writes = async {
+        let mut next = 200;
+        while back.home.state.requests().len() as u64 + 10 < next {
+            propose_large(&nodes[0], next..next + 1).await;
+            next += 1;
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    in_time("the member to catch up under writes", writes).await;
+    assert_eq!(back.home.state.0.lock().unwrap().installs, 1);
+    nodes.push(back);
+    close(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn abandoned_proposals_count_against_the_limit_of_the_leader() {
+    let nodes = founded_with(3, |home| home.config.settings.buffers.message_bytes = 4000).await;
+    let lead = &nodes[leader(&nodes).await];
+    propose_all(lead, 0..1).await;
+    let before = lead.node.progress().applied_index;
+    for living in &nodes {
+        living.home.gates.entries.close_from(before + 1);
+    }
+    for (number, living) in (1..30).zip(nodes.iter().cycle()) {
+        let proposed = living.node.propose(number, large_request(number));
+        assert!(tokio::time::timeout(Duration::from_millis(5), proposed).await.is_err());
+    }
+    until("the limit to be reached", || lead.node.last_index() >= before + 4).await;
+    assert_eq!(lead.node.last_index(), before + 4);
+    for living in &nodes {
+        living.home.gates.entries.open();
+    }
+    for (first, living) in (30..).step_by(10).zip(&nodes) {
+        in_time("later proposals", propose_large(living, first..first + 10)).await;
+    }
+    close(nodes).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_can_be_trimmed_early_while_all_members_continue() {
     let nodes = founded(3).await;
     let lead = leader(&nodes).await;
-    propose_all(&nodes[lead], 0..50).await;
+    propose_large(&nodes[lead], 0..50).await;
     for living in &nodes {
         living.node.read_barrier().await.unwrap();
         assert_eq!(purged_index(living), 0);
-        // Members repeat this while their disk is nearly full. At first, a follower may not have confirmed everything.
-        let trimmed = async {
-            while purged_index(living) < 50 {
-                living.node.trim_log().await;
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        in_time("the log to be short", trimmed).await;
+        living.node.set_disk_short(true);
+        until("one file to be left", || living.home.disk.names().len() == 1).await;
     }
     for (number, living) in (50..).zip(&nodes) {
         living.node.propose(number, request(number)).await.unwrap().unwrap();

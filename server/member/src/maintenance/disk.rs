@@ -6,33 +6,32 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use taffrail_store::DiskRoom;
-use tokio::time::Instant;
 
 use crate::Member;
 
 /// Pause before the alarm is raised again if there was no leader or a client disarmed it.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Minimum time between two trims of the log. A follower that lacks a trimmed entry needs a full snapshot.
-const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Every member checks its own disk, because a follower may never get a client request that would trigger the check.
 pub(super) async fn monitor_disk(member: Member) {
     let mut room = member.0.maintenance.disk_room.subscribe();
-    let mut trimmed: Option<(DiskRoom, Instant)> = None;
+    let mut before = DiskRoom::Enough;
     loop {
-        let Ok(now) = room.wait_for(|room| *room != DiskRoom::Enough).await.map(|room| *room) else {
-            return;
-        };
+        let now = *room.borrow_and_update();
+        if before == DiskRoom::Enough && now != before {
+            tracing::info!("the disk is nearly full, purging old entries of the raft log");
+        }
+        before = now;
+        member.0.node.set_disk_short(now != DiskRoom::Enough);
         if now == DiskRoom::Full && !member.has_space_alarm() {
             raise_alarm(&member).await;
         }
-        if trimmed.is_none_or(|(room, at)| room != now || at.elapsed() >= TRIM_INTERVAL) {
-            member.0.node.trim_log().await;
-            trimmed = Some((now, Instant::now()));
+        let changed = room.wait_for(|room| *room != now);
+        if now == DiskRoom::Full {
+            let _ = tokio::time::timeout(PAUSE, changed).await;
+        } else if changed.await.is_err() {
+            return;
         }
-        // Fast writes can fill the remaining space within a second.
-        let is_full_now = room.wait_for(|room| *room == DiskRoom::Full && now != DiskRoom::Full);
-        let _ = tokio::time::timeout(PAUSE, is_full_now).await;
     }
 }
 

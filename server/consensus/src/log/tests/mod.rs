@@ -23,6 +23,7 @@ fn options() -> LogOptions {
         recent_bytes_max: 1000,
         queue_commands_max: 64,
         batch_bytes_max: 1 << 20,
+        purge_above_bytes: 16 << 10,
         kept_bytes_max: 1 << 20,
         spare_in_background: false,
         metrics: Arc::new(NodeMetrics::default()),

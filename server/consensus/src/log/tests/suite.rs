@@ -96,6 +96,7 @@ impl StoreBuilder<TypeConfig, LogStorage, Positions> for Builder {
         Ok((
             (),
             LogStorage {
+                buffers: Default::default(),
                 log,
                 shared: Default::default(),
             },
@@ -121,7 +122,11 @@ async fn a_reader_for_a_follower_never_skips_what_is_purged() {
         .await
         .unwrap();
     let shared = Default::default();
-    let mut reader = LogStorage { log, shared };
+    let mut reader = LogStorage {
+        buffers: Default::default(),
+        log,
+        shared,
+    };
     // openraft counts from 0.
     assert!(reader.limited_get_log_entries(2, 9).await.unwrap().is_empty());
     assert_eq!(reader.limited_get_log_entries(5, 9).await.unwrap().len(), 4);
