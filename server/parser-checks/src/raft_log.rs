@@ -72,6 +72,7 @@ fn seal(input: &mut [u8]) -> Option<()> {
 /// Returns a segment after the entry `last`. Each record has a kind, a term and an index, and is a batch of its own.
 pub fn segment(sequence: u64, batch: u64, last: Position, records: &[(RecordKind, u64, u64)]) -> Vec<u8> {
     let header = SegmentHeader {
+        format: format::SegmentFormat::Plain,
         sequence,
         bytes: SEGMENT_BYTES as u64,
         chain: 0,

@@ -27,6 +27,10 @@ pub trait DiskFile: Send + Sync + 'static {
     fn write_at(&self, buffer: &[u8], offset: u64) -> io::Result<()>;
     /// Makes everything written before durable.
     fn sync(&self) -> io::Result<()>;
+    /// Returns where this offset is in the file on disk, for messages.
+    fn file_offset(&self, offset: u64) -> u64 {
+        offset
+    }
 }
 
 /// Bytes written between two syncs while a file is filled with zeros. Large enough for throughput, small enough not to

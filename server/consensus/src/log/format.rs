@@ -13,17 +13,28 @@ use crc32c::{crc32c, crc32c_append};
 
 pub const SEGMENT_HEADER_BYTES: usize = 64;
 pub const RECORD_HEADER_BYTES: usize = 40;
-pub const FORMAT_VERSION: u32 = 1;
+/// The newest format.
+pub const FORMAT_VERSION: u32 = SegmentFormat::Stamped as u32;
 const MAGIC: &[u8; 8] = b"TaffrLog";
 pub const ALIGN_BYTES: usize = 8;
 /// No log reaches a higher index or batch number. Refusing them keeps all arithmetic on them from overflowing.
 const COUNT_MAX: u64 = i64::MAX as u64;
 
+/// How the content of a segment is stored in its file. The header is at the start of the file in every format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SegmentFormat {
+    /// As it is, in a file that was filled with zeros.
+    Plain = 1,
+    /// With a stamp in each sector, so that the file can be reused. See `sectors.rs`.
+    Stamped = 2,
+}
+
 /// The position of a segment in the sequence of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SegmentHeader {
+    pub format: SegmentFormat,
     pub sequence: u64,
-    /// Length of the file. A shorter file was truncated.
+    /// Length of the content. A file with less was truncated.
     pub bytes: u64,
     /// Checksum chain before the first record.
     pub chain: u32,
@@ -43,7 +54,7 @@ impl SegmentHeader {
     pub fn encode(&self) -> [u8; SEGMENT_HEADER_BYTES] {
         let mut out = [0; SEGMENT_HEADER_BYTES];
         out[..8].copy_from_slice(MAGIC);
-        out[8..12].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
+        out[8..12].copy_from_slice(&(self.format as u32).to_le_bytes());
         out[12..16].copy_from_slice(&self.chain.to_le_bytes());
         let words = [self.sequence, self.bytes, self.batch, self.last_term, self.last_index];
         for (place, word) in out[16..56].chunks_exact_mut(8).zip(words) {
@@ -59,18 +70,23 @@ impl SegmentHeader {
             return Err(HeaderError::Damaged);
         }
         let (batch, last_index) = (u64_at(bytes, 32), u64_at(bytes, 48));
-        match u32_at(bytes, 8) {
-            FORMAT_VERSION if batch == 0 || batch.max(last_index) > COUNT_MAX => Err(HeaderError::Damaged),
-            FORMAT_VERSION => Ok(Self {
-                chain: u32_at(bytes, 12),
-                sequence: u64_at(bytes, 16),
-                bytes: u64_at(bytes, 24),
-                batch,
-                last_term: u64_at(bytes, 40),
-                last_index,
-            }),
-            newer => Err(HeaderError::Newer(newer)),
+        let format = match u32_at(bytes, 8) {
+            1 => SegmentFormat::Plain,
+            2 => SegmentFormat::Stamped,
+            newer => return Err(HeaderError::Newer(newer)),
+        };
+        if batch == 0 || batch.max(last_index) > COUNT_MAX {
+            return Err(HeaderError::Damaged);
         }
+        Ok(Self {
+            format,
+            chain: u32_at(bytes, 12),
+            sequence: u64_at(bytes, 16),
+            bytes: u64_at(bytes, 24),
+            batch,
+            last_term: u64_at(bytes, 40),
+            last_index,
+        })
     }
 }
 

@@ -51,6 +51,7 @@ impl Log {
             source,
         };
         let spares = Spares::new(disk.clone(), &options).map_err(io)?;
+        let format = recovered.format.unwrap_or(options.new_format);
         let commands_max = options.queue_commands_max;
         let (purge_above_bytes, kept_bytes_max) = (options.purge_above_bytes, options.kept_bytes_max);
         let LogMemory {
@@ -66,7 +67,7 @@ impl Log {
         let writer = LogWriter {
             durable: durable.clone(),
             memory: memory.clone(),
-            segments: Segments::new(disk.clone(), spares, recovered.segments),
+            segments: Segments::new(disk.clone(), spares, recovered.segments, format),
             current: recovered.current,
             marks: Marks {
                 vote,

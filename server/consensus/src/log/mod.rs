@@ -18,6 +18,7 @@ mod read_only;
 mod recover;
 mod salvage;
 mod scan;
+mod sectors;
 mod segments;
 mod spare;
 mod stopped;
@@ -46,6 +47,8 @@ pub use taffrail_proto::taffrailpb::Vote as SavedVote;
 /// Options of a log.
 #[derive(Clone)]
 pub(crate) struct LogOptions {
+    /// The format of a log without segments. Others keep theirs, so that the version that created them can read them.
+    pub new_format: format::SegmentFormat,
     pub segment_bytes: u64,
     /// Limit for entries kept in memory for replication and apply. Older ones are read from disk.
     pub recent_bytes_max: usize,
@@ -72,6 +75,7 @@ impl LogOptions {
             cache_bytes_max,
         } = *sizes;
         Self {
+            new_format: format::SegmentFormat::Stamped,
             segment_bytes,
             recent_bytes_max: cache_bytes_max,
             queue_commands_max: 1024,

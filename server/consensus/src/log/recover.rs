@@ -7,7 +7,7 @@ use taffrail_store::Position;
 
 use super::OpenLogError;
 use super::disk::LogDisk;
-use super::format::{FORMAT_VERSION, HeaderError, RecordKind, SEGMENT_HEADER_BYTES, SegmentHeader};
+use super::format::{FORMAT_VERSION, HeaderError, RecordKind, SEGMENT_HEADER_BYTES, SegmentFormat, SegmentHeader};
 use super::memory::{EntryLocation, LogMemory};
 use super::scan::{Scan, ScannedRecord};
 use super::segments::{Segment, WritePosition, name, sequence_of};
@@ -20,6 +20,8 @@ pub struct Recovered {
     pub memory: LogMemory,
     /// Oldest first; the last one is written to.
     pub segments: Vec<Segment>,
+    /// The format of the last segment.
+    pub format: Option<SegmentFormat>,
     pub current: Option<WritePosition>,
 }
 
@@ -28,6 +30,7 @@ pub fn recover(disk: &Arc<dyn LogDisk>, options: &LogOptions) -> Result<Recovere
     let mut recovered = Recovered {
         memory: LogMemory::new(Position::default(), options.recent_bytes_max),
         segments: vec![],
+        format: None,
         current: None,
     };
     for (place, sequence) in sequences.iter().enumerate() {
@@ -44,7 +47,7 @@ pub fn recover(disk: &Arc<dyn LogDisk>, options: &LogOptions) -> Result<Recovere
     Ok(recovered)
 }
 
-/// Returns the segments in order. Removes incomplete files.
+/// Returns the segments in order. Removes spare files, which may already have the stamps of the next segment.
 fn list(disk: &Arc<dyn LogDisk>) -> Result<Vec<u64>, OpenLogError> {
     let io = |name: &str, source| OpenLogError::Io {
         file: disk.describe(name),
@@ -93,9 +96,12 @@ impl Recovered {
         let file = disk.open(&name).map_err(io)?;
         let mut bytes = vec![0; file.bytes().map_err(io)? as usize];
         file.read_at(&mut bytes, 0).map_err(io)?;
-        let bytes = Bytes::from(bytes);
+        let format = SegmentFormat::detect(&bytes, self.format);
+        let bytes = Bytes::from(format.decode(bytes, sequence));
+        let file = format.content_of(file, sequence);
+        let damaged_at = |offset, why| damaged(disk, &name, format.file_offset(offset), why);
 
-        let Some(header) = self.header(disk, sequence, is_last, &bytes)? else {
+        let Some(header) = self.header(disk, sequence, is_last, format, &bytes)? else {
             disk.remove(&name).map_err(io)?;
             return Ok(());
         };
@@ -113,23 +119,23 @@ impl Recovered {
         while let Some(records) = scan.next_batch() {
             for found in records {
                 self.replay(&mut segment, found)
-                    .map_err(|(offset, why)| damaged(disk, &name, offset, why))?;
+                    .map_err(|(offset, why)| damaged_at(offset, why))?;
             }
         }
         if is_last {
-            match classify_tail(&bytes, &scan.invalid_record()) {
+            match classify_tail(&bytes, format, &scan.invalid_record()) {
                 TailState::Unwritten if scan.invalid_record().at == scan.end => {}
                 TailState::Unwritten => wipe(&*file, scan.end, scan.invalid_record().at).map_err(io)?,
                 TailState::Torn { end } => {
                     tracing::warn!(
                         file = name,
-                        from = scan.end,
-                        to = end,
+                        from = format.file_offset(scan.end as u64),
+                        to = format.file_offset(end as u64),
                         "dropped a write that was cut short"
                     );
                     wipe(&*file, scan.end, end).map_err(io)?;
                 }
-                TailState::Damaged(why) => return Err(damaged(disk, &name, scan.invalid_record().at as u64, why)),
+                TailState::Damaged(why) => return Err(damaged_at(scan.invalid_record().at as u64, why)),
             }
             // The data that was read may have been only in the cache of the operating system.
             file.sync().map_err(io)?;
@@ -139,6 +145,7 @@ impl Recovered {
             return self.drop_empty(disk, sequence);
         }
         self.segments.push(segment);
+        self.format = Some(format);
         self.current = Some(WritePosition {
             end: scan.end as u64,
             bytes: header.bytes,
@@ -169,6 +176,7 @@ impl Recovered {
         disk: &Arc<dyn LogDisk>,
         sequence: u64,
         is_last: bool,
+        format: SegmentFormat,
         bytes: &Bytes,
     ) -> Result<Option<SegmentHeader>, OpenLogError> {
         let file = name(sequence);
@@ -182,7 +190,7 @@ impl Recovered {
                     known: FORMAT_VERSION,
                 });
             }
-            Err(HeaderError::Damaged) if is_last && self.never_written(sequence, bytes) => return Ok(None),
+            Err(HeaderError::Damaged) if is_last && self.never_written(sequence, format, bytes) => return Ok(None),
             Err(HeaderError::Damaged) => return Err(bad("its header cannot be read")),
         };
         if header.sequence != sequence {
@@ -199,7 +207,7 @@ impl Recovered {
         }
     }
 
-    fn never_written(&self, sequence: u64, bytes: &Bytes) -> bool {
+    fn never_written(&self, sequence: u64, format: SegmentFormat, bytes: &Bytes) -> bool {
         let batch = self.current.as_ref().map_or(1, |before| before.batch + 1);
         let invalid_record = super::tail::InvalidRecord {
             at: 0,
@@ -210,7 +218,7 @@ impl Recovered {
         let header_is_zero = bytes.len() >= SEGMENT_HEADER_BYTES && is_zero(&bytes[..SEGMENT_HEADER_BYTES]);
         self.may_be_new(sequence)
             && header_is_zero
-            && !matches!(classify_tail(bytes, &invalid_record), TailState::Damaged(_))
+            && !matches!(classify_tail(bytes, format, &invalid_record), TailState::Damaged(_))
     }
 
     /// Older segments are deleted only after the first write to a newer one.

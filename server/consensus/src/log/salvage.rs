@@ -15,7 +15,7 @@ use super::OpenLogError;
 use super::disk::LogDisk;
 use super::format::{
     self, ALIGN_BYTES, FORMAT_VERSION, HeaderError, LogRecord, RECORD_HEADER_BYTES, RecordKind, SEGMENT_HEADER_BYTES,
-    SegmentHeader,
+    SegmentFormat, SegmentHeader,
 };
 use super::memory::EntryLocation;
 use super::read_only::ReadOnlyDisk;
@@ -29,6 +29,7 @@ type Stretch = Vec<(Position, EntryLocation)>;
 /// The readable entries of a log. Memory holds one segment, and the location of each entry.
 pub struct SalvagedLog {
     disk: ReadOnlyDisk,
+    formats: BTreeMap<u64, SegmentFormat>,
     stretches: Vec<Stretch>,
     /// The highest index that is marked as committed, for each term.
     committed: BTreeMap<u64, u64>,
@@ -56,6 +57,7 @@ impl SalvagedLog {
         sequences.sort_unstable();
         let mut log = Self {
             disk,
+            formats: BTreeMap::new(),
             stretches: Vec::new(),
             committed: BTreeMap::new(),
             chain: None,
@@ -90,6 +92,7 @@ impl SalvagedLog {
         let mut window = Window::default();
         following.iter().enumerate().map(move |(number, (position, place))| {
             let file = self.disk.open(&name(place.segment))?;
+            let file = self.formats[&place.segment].content_of(file, place.segment);
             Ok(SalvagedEntry {
                 entry: window.entry(&file, *place, position.index)?,
                 is_committed: Some(number) <= last_committed,
@@ -105,6 +108,9 @@ impl SalvagedLog {
             // What precedes a bad sector is still of use.
             Ok(Err(error)) | Err(error) => self.damage.push(format!("log file {file} cannot be read: {error}")),
         }
+        let format = SegmentFormat::detect(&bytes, None);
+        self.formats.insert(sequence, format);
+        let bytes = format.decode(bytes, sequence);
         let chain = match SegmentHeader::decode(&bytes) {
             Ok(header) => Some(header.chain),
             Err(HeaderError::Damaged) => None,
@@ -120,6 +126,7 @@ impl SalvagedLog {
             self.damage.push(format!("records are missing before log file {file}"));
         }
         if let Some(offset) = self.read_segment(&bytes, sequence, chain) {
+            let offset = format.file_offset(offset as u64);
             self.damage
                 .push(format!("log file {file} is damaged or incomplete at byte {offset}"));
         }

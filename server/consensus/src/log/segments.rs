@@ -1,10 +1,11 @@
-//! The segment files as the writer uses them: one to write to, and older ones to delete.
+//! The segment files as the writer uses them: one to write to, and older ones to reuse or delete.
 
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
 use super::disk::{DiskFile, LogDisk};
+use super::format::SegmentFormat;
 use super::spare::Spares;
 
 const SUFFIX: &str = ".log";
@@ -38,17 +39,19 @@ pub struct WritePosition {
 
 pub struct Segments {
     disk: Arc<dyn LogDisk>,
-    spares: Spares,
+    pub spares: Spares,
+    pub format: SegmentFormat,
     files: VecDeque<Segment>,
     next_sequence: u64,
 }
 
 impl Segments {
-    pub fn new(disk: Arc<dyn LogDisk>, spares: Spares, files: Vec<Segment>) -> Self {
+    pub fn new(disk: Arc<dyn LogDisk>, spares: Spares, files: Vec<Segment>, format: SegmentFormat) -> Self {
         let next_sequence = files.last().map_or(1, |segment| segment.sequence + 1);
         Self {
             disk,
             spares,
+            format,
             files: files.into(),
             next_sequence,
         }
@@ -62,17 +65,19 @@ impl Segments {
         self.next_sequence
     }
 
-    /// Adds a last segment full of zeros, and returns its length. Its name is durable only after `sync_names`.
+    /// Adds a last segment that reads as zeros, and returns its length. Its name is durable only after `sync_names`.
     pub fn add(&mut self, bytes_min: u64, highest_index: u64) -> io::Result<u64> {
-        let spare = self.spares.take(bytes_min)?;
+        let spare = self.spares.take(self.format.file_offset(bytes_min))?;
+        let file = self.format.content_of(spare.file, self.next_sequence);
+        let bytes = file.bytes()?;
         self.disk.rename(&spare.name, &name(self.next_sequence))?;
         self.files.push_back(Segment {
             sequence: self.next_sequence,
-            file: spare.file,
+            file,
             highest_index,
         });
         self.next_sequence += 1;
-        Ok(spare.bytes)
+        Ok(bytes)
     }
 
     pub fn sync_names(&self) -> io::Result<()> {
@@ -80,13 +85,20 @@ impl Segments {
     }
 
     /// Removes the oldest segment if it contains nothing beyond this index, and returns its number. The removal is
-    /// durable before the next segment is touched, so that a crash cannot leave a gap in the sequence.
-    pub fn remove_oldest(&mut self, purged_index: u64) -> io::Result<Option<u64>> {
+    /// durable before the next segment is touched, so that a crash cannot leave a gap in the sequence. The file
+    /// is kept for reuse unless there are more than `files_max`.
+    pub fn remove_oldest(&mut self, purged_index: u64, files_max: usize) -> io::Result<Option<u64>> {
         if self.files.len() < 2 || self.files[0].highest_index > purged_index {
             return Ok(None);
         }
         let sequence = self.files[0].sequence;
-        if let Err(error) = self.disk.remove(&name(sequence)) {
+        let has_room = self.files.len() + self.spares.recycled_count() <= files_max;
+        let removed = if has_room && self.format == SegmentFormat::Stamped {
+            self.spares.recycle(&name(sequence), &self.files[0].file)
+        } else {
+            self.disk.remove(&name(sequence))
+        };
+        if let Err(error) = removed {
             // This only costs space. The next purge tries again.
             tracing::warn!(%error, file = name(sequence), "could not remove an old log segment");
             return Ok(None);

@@ -1,14 +1,15 @@
-//! Creates files full of zeros before they are needed.
+//! Keeps files ready for the next segments: those of purged segments, and new ones full of zeros.
 //!
 //! Overwriting such a file takes one fsync of data. Growing a file makes the file system write its own records, too.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 
 use super::LogOptions;
 use super::disk::{DiskFile, LogDisk};
+use super::sectors::PAGE_BYTES;
 
 /// Size of a file that is created when no spare is ready. Filling a whole segment would delay the waiting batch.
 const URGENT_BYTES: u64 = 1 << 20;
@@ -22,6 +23,8 @@ pub struct Spare {
 pub struct Spares {
     disk: Arc<dyn LogDisk>,
     segment_bytes: u64,
+    /// The names of purged segments, and their files as readers may still hold them.
+    recycled: Vec<(String, Weak<dyn DiskFile>)>,
     ready: Option<Spare>,
     maker: Option<SpareMaker>,
     urgent_count: u64,
@@ -35,7 +38,7 @@ struct SpareMaker {
 
 impl Spares {
     pub fn new(disk: Arc<dyn LogDisk>, options: &LogOptions) -> io::Result<Self> {
-        let segment_bytes = options.segment_bytes;
+        let segment_bytes = options.segment_bytes.next_multiple_of(PAGE_BYTES);
         let maker = if options.spare_in_background {
             Some(SpareMaker::start(disk.clone(), segment_bytes)?)
         } else {
@@ -44,6 +47,7 @@ impl Spares {
         let spares = Self {
             disk,
             segment_bytes,
+            recycled: Vec::new(),
             ready: None,
             maker,
             urgent_count: 0,
@@ -54,6 +58,12 @@ impl Spares {
 
     /// Returns a file of at least this size, under a temporary name.
     pub fn take(&mut self, bytes_min: u64) -> io::Result<Spare> {
+        let unread = self.recycled.iter().rposition(|(_, file)| file.strong_count() == 0);
+        if let Some(place) = unread.filter(|_| bytes_min <= self.segment_bytes) {
+            let (name, _) = self.recycled.remove(place);
+            let (file, bytes) = (self.disk.open(&name)?, self.segment_bytes);
+            return Ok(Spare { name, bytes, file });
+        }
         if let Some(Ok(made)) = self.maker.as_ref().and_then(|maker| maker.made.try_recv().ok()) {
             self.ready = Some(made);
         }
@@ -66,13 +76,38 @@ impl Spares {
         }
     }
 
+    /// Keeps the file of a purged segment if it has the usual size, and removes it otherwise. The names must be synced
+    /// before the next call of `take`.
+    pub fn recycle(&mut self, name: &str, file: &Arc<dyn DiskFile>) -> io::Result<()> {
+        if file.file_offset(file.bytes()?) != self.segment_bytes {
+            return self.disk.remove(name);
+        }
+        let spare_name = format!("{name}.tmp");
+        self.disk.rename(name, &spare_name)?;
+        self.recycled.push((spare_name, Arc::downgrade(file)));
+        Ok(())
+    }
+
+    pub fn recycled_count(&self) -> usize {
+        self.recycled.len()
+    }
+
+    /// Removes the files of purged segments.
+    pub fn remove_recycled(&mut self) {
+        for (name, _) in self.recycled.drain(..) {
+            if let Err(error) = self.disk.remove(&name) {
+                tracing::warn!(%error, file = name, "could not remove an old log segment, the next start will retry");
+            }
+        }
+    }
+
     fn make_now(&mut self, bytes_min: u64) -> io::Result<Spare> {
         let usual = if self.maker.is_some() {
             self.segment_bytes.min(URGENT_BYTES)
         } else {
             self.segment_bytes
         };
-        let bytes = usual.max(bytes_min).next_multiple_of(4096);
+        let bytes = usual.max(bytes_min).next_multiple_of(PAGE_BYTES);
         if self.ready.is_none() {
             self.request_spare();
         }

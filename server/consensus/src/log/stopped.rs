@@ -13,7 +13,7 @@ use taffrail_store::{Entry, Position};
 
 use super::OpenLogError;
 use super::disk::LogDisk;
-use super::format::{RecordKind, SegmentHeader};
+use super::format::{RecordKind, SegmentFormat, SegmentHeader};
 use super::memory::LogMemory;
 use super::read_only::ReadOnlyDisk;
 use super::recover::{recover, sequences};
@@ -67,7 +67,10 @@ impl StoppedLog {
         let shared: Arc<dyn LogDisk> = disk.clone();
         let recovered = recover(&shared, &options)?;
         let memory = recovered.memory;
-        let bytes = recovered.segments.iter().map(|segment| segment.file.bytes());
+        let bytes = recovered
+            .segments
+            .iter()
+            .map(|segment| Ok(segment.file.file_offset(segment.file.bytes()?)));
         let summary = LogSummary {
             vote: memory.vote,
             first_index: memory.first_index(),
@@ -131,7 +134,7 @@ fn read_whole(disk: &Arc<dyn LogDisk>, sequence: u64) -> Result<Bytes, OpenLogEr
         let file = disk.open(&name)?;
         let mut bytes = vec![0; file.bytes()? as usize];
         file.read_at(&mut bytes, 0)?;
-        Ok(bytes.into())
+        Ok(SegmentFormat::detect(&bytes, None).decode(bytes, sequence).into())
     };
     read().map_err(|source| OpenLogError::Io {
         file: disk.describe(&name),

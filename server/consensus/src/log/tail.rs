@@ -2,13 +2,12 @@
 //!
 //! The writer starts a batch only after the fsync of the previous one. So if a record of a *later* batch follows the
 //! invalid one, the invalid one was durable before: it is damaged. Otherwise the invalid batch was the last one, and
-//! may or may not have been reported as durable. Files are filled with zeros in advance and disks write whole sectors,
+//! may or may not have been reported as durable. Unwritten sectors read as zeros and disks write whole sectors,
 //! so a write that was cut short leaves at least one sector of zeros in the range it should have covered. If there is
 //! none, every sector was written and the bytes have changed since: this is damage, too.
 
-use super::format::{self, ALIGN_BYTES, LogRecord, RECORD_HEADER_BYTES};
-
-const SECTOR_BYTES: usize = 512;
+use super::format::{self, ALIGN_BYTES, LogRecord, RECORD_HEADER_BYTES, SegmentFormat};
+use super::sectors::SECTOR_BYTES;
 
 /// An invalid record.
 pub struct InvalidRecord {
@@ -32,18 +31,23 @@ pub enum TailState {
     Damaged(String),
 }
 
-pub fn classify_tail(segment: &[u8], invalid_record: &InvalidRecord) -> TailState {
+pub fn classify_tail(segment: &[u8], format: SegmentFormat, invalid_record: &InvalidRecord) -> TailState {
     let written_end = written_end(segment, invalid_record.at);
     if written_end == invalid_record.at {
         return TailState::Unwritten;
     }
     if let Some(offset) = later_record(&segment[..written_end], invalid_record) {
+        let offset = format.file_offset(offset as u64);
         return TailState::Damaged(format!(
             "a record that cannot be read is followed by a later one at byte {offset}"
         ));
     }
     let covered = written_end.max(invalid_record.claimed_end).min(segment.len());
-    if has_zero_sector(&segment[invalid_record.at..covered], invalid_record.at) {
+    if has_zero_sector(
+        &segment[invalid_record.at..covered],
+        invalid_record.at,
+        format.sector_content_bytes(),
+    ) {
         TailState::Torn { end: written_end }
     } else {
         TailState::Damaged("the record was written completely and has changed since".into())
@@ -75,11 +79,11 @@ fn later_record(written: &[u8], invalid_record: &InvalidRecord) -> Option<usize>
         })
 }
 
-/// `bytes` begin at `offset` of the file. Sectors are counted from the start of the file.
-fn has_zero_sector(bytes: &[u8], offset: usize) -> bool {
-    let (first, rest) = bytes.split_at((SECTOR_BYTES - offset % SECTOR_BYTES).min(bytes.len()));
+/// `bytes` begin at `offset` of the content. Sectors are counted from its start.
+fn has_zero_sector(bytes: &[u8], offset: usize, sector_bytes: usize) -> bool {
+    let (first, rest) = bytes.split_at((sector_bytes - offset % sector_bytes).min(bytes.len()));
     std::iter::once(first)
-        .chain(rest.chunks(SECTOR_BYTES))
+        .chain(rest.chunks(sector_bytes))
         .any(|sector| !sector.is_empty() && is_zero(sector))
 }
 

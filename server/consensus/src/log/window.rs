@@ -24,13 +24,13 @@ impl Window {
     pub fn entry(&mut self, file: &Arc<dyn DiskFile>, place: EntryLocation, index: u64) -> io::Result<Entry> {
         let header = self.slice(file, place, RECORD_HEADER_BYTES)?;
         let record = LogRecord::peek(&header).filter(|record| record.index == index);
-        let record = record.ok_or_else(|| damaged(place, index))?;
+        let record = record.ok_or_else(|| damaged(&**file, place, index))?;
         let whole = self.slice(file, place, RECORD_HEADER_BYTES + record.payload_bytes)?;
         let payload = whole.slice(RECORD_HEADER_BYTES..);
         if !format::body_is_right(&header, &payload, format::salt(place.segment)) {
-            return Err(damaged(place, index));
+            return Err(damaged(&**file, place, index));
         }
-        entry(&record, payload).ok_or_else(|| damaged(place, index))
+        entry(&record, payload).ok_or_else(|| damaged(&**file, place, index))
     }
 
     fn slice(&mut self, file: &Arc<dyn DiskFile>, place: EntryLocation, bytes: usize) -> io::Result<Bytes> {
@@ -80,8 +80,8 @@ pub fn entry(record: &LogRecord, payload: Bytes) -> Option<Entry> {
     })
 }
 
-fn damaged(place: EntryLocation, index: u64) -> io::Error {
-    let EntryLocation { segment, offset } = place;
+fn damaged(file: &dyn DiskFile, place: EntryLocation, index: u64) -> io::Error {
+    let (segment, offset) = (place.segment, file.file_offset(place.offset));
     io::Error::new(
         io::ErrorKind::InvalidData,
         format!(

@@ -69,10 +69,17 @@ impl LogWriter {
     /// After a long backlog there are hundreds of old segments, and removing each takes an fsync of the folder. So
     /// while commands wait, only one is removed per batch.
     fn remove_old_segments(&mut self, waiting: &WaitingJobs<'_, LogCommand>) {
+        let files_max = if self.memory().is_disk_short {
+            self.segments.spares.remove_recycled();
+            0
+        } else {
+            // One segment exceeds the limit, and another may begin before the purge is done.
+            (self.options.purge_above_bytes / self.options.segment_bytes) as usize + 2
+        };
         while self.has_old_segments && self.poisoned.is_none() {
             // One removal that hangs is a stall, but many quick ones are not.
             self.memory().writing_since = Some(Instant::now());
-            match self.segments.remove_oldest(self.marks.purged.index) {
+            match self.segments.remove_oldest(self.marks.purged.index, files_max) {
                 Ok(Some(sequence)) => self.memory().forget_file(sequence),
                 Ok(None) => self.has_old_segments = false,
                 Err(error) => drop(self.poison(&error)),
@@ -167,6 +174,7 @@ impl LogWriter {
                 bytes, chain, batch, ..
             } = *current;
             let header = SegmentHeader {
+                format: self.segments.format,
                 sequence: segment,
                 bytes,
                 chain,

@@ -85,7 +85,8 @@ async fn raft_snapshots_keep_the_log_bounded() {
             node.propose(0, payload.clone()).await.unwrap().unwrap();
         }
         // 120 entries of 8 KiB, in segments of 64 KiB.
-        wait_until(|| disk.names().len() < 30).await;
+        let segments = || disk.names().iter().filter(|name| name.ends_with(".log")).count();
+        wait_until(|| segments() < 30).await;
         node.shutdown().await;
         state = state.copy();
         node = start_on(Arc::new(disk.clone()), config.clone(), &state).await.unwrap();

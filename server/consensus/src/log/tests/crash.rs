@@ -68,7 +68,6 @@ fn check(disk: &MemoryDisk, acknowledged: usize, states: &[Model], what: &str) {
     );
 }
 
-#[tokio::test]
 async fn whatever_was_acknowledged_survives_a_crash_at_any_step() {
     let disk = MemoryDisk::default();
     let steps = crash_at(&disk, usize::MAX);
@@ -100,7 +99,6 @@ async fn whatever_was_acknowledged_survives_a_crash_at_any_step() {
 }
 
 /// Keeps every prefix and every suffix of the sectors of one large write.
-#[tokio::test]
 async fn a_large_write_may_tear_between_any_two_sectors() {
     for kept in 0..8_usize {
         for from_the_end in [false, true] {
@@ -138,7 +136,6 @@ async fn a_large_write_may_tear_between_any_two_sectors() {
 }
 
 /// A log that recovered from a torn tail continues like any other.
-#[tokio::test]
 async fn crash_after_crash_loses_nothing_acknowledged() {
     for seed in 0..60 {
         let mut coin = Coin(seed);
@@ -147,10 +144,13 @@ async fn crash_after_crash_loses_nothing_acknowledged() {
             let log = open(&disk).unwrap_or_else(|error| panic!("seed {seed}, round {round}: {error}"));
             model = {
                 let found = Model::of(&log);
-                assert!(found.entries.len() >= model.entries.len(), "seed {seed}, round {round}");
+                assert!(
+                    found.last >= model.last && found.purged >= model.purged,
+                    "seed {seed}, round {round}"
+                );
                 found
             };
-            crash_at(&disk, 3 + (seed as usize * 5 + round * 3) % 23);
+            crash_at(&disk, 3 + (seed as usize * 5 + round * 3) % 71);
             let mut next = model.last.index + 1;
             loop {
                 let entries: Vec<_> = (next..next + 3).map(|index| entry(1, index, 200)).collect();
@@ -160,6 +160,13 @@ async fn crash_after_crash_loses_nothing_acknowledged() {
                     break;
                 }
                 model.apply(&Op::Append(entries));
+                if next > 7 && coin.toss() {
+                    let purge = Op::Purge(position(1, next - 7));
+                    if run(&log, &purge).await.is_err() {
+                        break;
+                    }
+                    model.apply(&purge);
+                }
             }
             disk = disk.after_crash(round % 3, || coin.toss());
         }
@@ -167,7 +174,6 @@ async fn crash_after_crash_loses_nothing_acknowledged() {
 }
 
 /// A segment whose name became durable before it had any content.
-#[tokio::test]
 async fn a_segment_that_was_never_written_is_dropped() {
     let (disk, states) = super::reported().await;
     let last = disk.names().pop().unwrap();
@@ -183,7 +189,6 @@ async fn a_segment_that_was_never_written_is_dropped() {
 }
 
 /// A leader commits what a quorum of other members has, even if it still waits for the disk here.
-#[tokio::test]
 async fn a_commit_index_is_never_beyond_the_log() {
     let disk = MemoryDisk::default();
     let one_by_one = LogOptions {
@@ -203,7 +208,6 @@ async fn a_commit_index_is_never_beyond_the_log() {
     assert!(state.committed.index <= state.last.index, "{state:?}");
 }
 
-#[tokio::test]
 async fn a_commit_index_beyond_the_log_is_repaired() {
     let disk = MemoryDisk::default();
     let log = open(&disk).unwrap();
@@ -221,7 +225,6 @@ async fn a_commit_index_beyond_the_log_is_repaired() {
 
 /// Every segment begins with the vote, so that older ones can be deleted. A segment whose first write was cut short
 /// does not.
-#[tokio::test]
 async fn a_vote_survives_a_first_write_that_was_cut_short() {
     let disk = MemoryDisk::default();
     let log = open(&disk).unwrap();
@@ -248,3 +251,13 @@ async fn a_vote_survives_a_first_write_that_was_cut_short() {
     run(&log, &Op::Purge(position(1, 1))).await.unwrap();
     assert_eq!(open(&disk).unwrap().state().vote, Some(vote));
 }
+
+test_each_format!(
+    whatever_was_acknowledged_survives_a_crash_at_any_step,
+    a_large_write_may_tear_between_any_two_sectors,
+    crash_after_crash_loses_nothing_acknowledged,
+    a_segment_that_was_never_written_is_dropped,
+    a_commit_index_is_never_beyond_the_log,
+    a_commit_index_beyond_the_log_is_repaired,
+    a_vote_survives_a_first_write_that_was_cut_short
+);

@@ -1,7 +1,8 @@
 //! Bytes that changed and files that shrank or vanished are refused, and never accepted in part.
 
-use super::{Model, open, options, reported};
+use super::{FORMAT, Model, open, options, reported};
 use crate::log::memory_disk::MemoryDisk;
+use crate::log::segments::sequence_of;
 use crate::log::{Log, OpenLogError};
 use crate::shared::FatalCause;
 
@@ -11,7 +12,6 @@ fn recovered_model(disk: &MemoryDisk) -> Result<Model, OpenLogError> {
     opened.map(|(log, _writer)| Model::of(&log))
 }
 
-#[tokio::test]
 async fn every_flipped_byte_is_refused_or_harmless() {
     let (disk, states) = reported().await;
     let mut refused = 0;
@@ -31,7 +31,6 @@ async fn every_flipped_byte_is_refused_or_harmless() {
     assert!(refused > 10_000, "most of the bytes carry something: {refused}");
 }
 
-#[tokio::test]
 async fn every_cut_is_refused() {
     let (disk, _) = reported().await;
     for name in disk.names() {
@@ -44,7 +43,6 @@ async fn every_cut_is_refused() {
     }
 }
 
-#[tokio::test]
 async fn zeros_at_any_offset_lose_only_the_end_of_the_last_segment() {
     let (disk, states) = reported().await;
     let names = disk.names();
@@ -56,11 +54,12 @@ async fn zeros_at_any_offset_lose_only_the_end_of_the_last_segment() {
             let changed = zeroed != whole;
             disk.overwrite(name, zeroed);
             match recovered_model(&disk) {
-                Ok(found) if changed => {
+                Ok(found) if Some(&found) == states.last() => {}
+                Ok(found) => {
+                    assert!(changed, "{name} is as it was");
                     assert_eq!(Some(name), names.last(), "zeroes from {from}");
                     assert!(states.contains(&found), "zeroes from {from} of {name}");
                 }
-                Ok(found) => assert_eq!(Some(&found), states.last()),
                 Err(_) => assert!(changed, "{name} is as it was"),
             }
         }
@@ -68,12 +67,12 @@ async fn zeros_at_any_offset_lose_only_the_end_of_the_last_segment() {
     }
 }
 
-#[tokio::test]
 async fn a_lost_sector_before_a_later_batch_is_refused() {
     let (disk, states) = reported().await;
     let name = disk.names().pop().unwrap();
     let whole = disk.contents(&name).unwrap();
-    let last_used = whole.iter().rposition(|byte| *byte != 0).unwrap() / 512;
+    let content = FORMAT.get().decode(whole.clone(), sequence_of(&name).unwrap());
+    let last_used = content.iter().rposition(|byte| *byte != 0).unwrap() / FORMAT.get().sector_content_bytes();
     for sector in 0..=last_used {
         let mut lost = whole.clone();
         lost[sector * 512..][..512].fill(0);
@@ -86,7 +85,6 @@ async fn a_lost_sector_before_a_later_batch_is_refused() {
     }
 }
 
-#[tokio::test]
 async fn a_missing_file_is_refused() {
     let (disk, _) = reported().await;
     let names = disk.names();
@@ -99,7 +97,6 @@ async fn a_missing_file_is_refused() {
     }
 }
 
-#[tokio::test]
 async fn a_newer_format_is_named() {
     let (disk, _) = reported().await;
     let name = disk.names().remove(0);
@@ -111,8 +108,17 @@ async fn a_newer_format_is_named() {
     assert!(recovered_model(&disk).unwrap_err().to_string().contains("has format 9"));
 }
 
-#[tokio::test]
 async fn an_empty_folder_is_an_empty_log() {
     assert_eq!(recovered_model(&MemoryDisk::default()).unwrap(), Model::default());
     assert!(open(&MemoryDisk::default()).is_ok());
 }
+
+test_each_format!(
+    every_flipped_byte_is_refused_or_harmless,
+    every_cut_is_refused,
+    zeros_at_any_offset_lose_only_the_end_of_the_last_segment,
+    a_lost_sector_before_a_later_batch_is_refused,
+    a_missing_file_is_refused,
+    a_newer_format_is_named,
+    an_empty_folder_is_an_empty_log
+);

@@ -23,7 +23,6 @@ fn failing(disk: &MemoryDisk, step: Step, kind: ErrorKind) -> Arc<AtomicUsize> {
     seen
 }
 
-#[tokio::test]
 async fn a_failed_fsync_is_never_retried() {
     let disk = MemoryDisk::default();
     let failure = FatalCause::new();
@@ -44,7 +43,6 @@ async fn a_failed_fsync_is_never_retried() {
     assert!(failure.get().unwrap().contains("what reached the disk is unknown"));
 }
 
-#[tokio::test]
 async fn a_full_disk_acknowledges_nothing() {
     let disk = MemoryDisk::default();
     let log = open(&disk).unwrap();
@@ -59,7 +57,6 @@ async fn a_full_disk_acknowledges_nothing() {
     assert_eq!(Model::of(&open(&disk).unwrap()), before);
 }
 
-#[tokio::test]
 async fn each_kind_of_failure_stops_the_writer() {
     for step in [Step::Create, Step::Rename, Step::Write, Step::Sync, Step::SyncNames] {
         let disk = MemoryDisk::default();
@@ -74,11 +71,13 @@ async fn each_kind_of_failure_stops_the_writer() {
     }
 }
 
-#[tokio::test]
 async fn a_purged_segment_that_cannot_be_removed_does_no_harm() {
     let (disk, states) = super::reported().await;
     let log = open(&disk).unwrap();
-    failing(&disk, Step::Remove, ErrorKind::PermissionDenied);
+    disk.inject_faults(|step| match step {
+        Step::Remove | Step::Rename => FaultDecision::Fails(ErrorKind::PermissionDenied),
+        _ => FaultDecision::Works,
+    });
     let up_to = states.last().unwrap().entries[25].0;
     log.purge(up_to).await.unwrap();
     assert_eq!(disk.names().len(), 3);
@@ -87,7 +86,6 @@ async fn a_purged_segment_that_cannot_be_removed_does_no_harm() {
     assert_eq!((after.purged, after.entries[0].0.index), (up_to, up_to.index + 1));
 }
 
-#[tokio::test]
 async fn later_damage_is_an_error_for_the_reader() {
     let (disk, states) = super::reported().await;
     let name = disk.names().remove(0);
@@ -100,7 +98,6 @@ async fn later_damage_is_an_error_for_the_reader() {
 }
 
 /// Otherwise a leader whose disk hangs in such a step would keep its leadership.
-#[tokio::test]
 async fn every_wait_of_the_writer_for_the_disk_counts_as_a_stall() {
     let disk = MemoryDisk::default();
     let log = open(&disk).unwrap();
@@ -123,3 +120,12 @@ async fn every_wait_of_the_writer_for_the_disk_counts_as_a_stall() {
     }
     assert!(log.stalled_for().is_zero());
 }
+
+test_each_format!(
+    a_failed_fsync_is_never_retried,
+    a_full_disk_acknowledges_nothing,
+    each_kind_of_failure_stops_the_writer,
+    a_purged_segment_that_cannot_be_removed_does_no_harm,
+    later_damage_is_an_error_for_the_reader,
+    every_wait_of_the_writer_for_the_disk_counts_as_a_stall
+);

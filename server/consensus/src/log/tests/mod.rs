@@ -1,24 +1,54 @@
 //! Tests of the log's guarantees on a folder in memory.
 
+/// Makes two tests of each function, one for each format of segments.
+macro_rules! test_each_format {
+    ($($test:ident),+ $(,)?) => {$(
+        mod $test {
+            use crate::log::tests::{FORMAT, SegmentFormat};
+
+            #[tokio::test]
+            async fn plain() {
+                FORMAT.set(SegmentFormat::Plain);
+                super::$test().await;
+            }
+
+            #[tokio::test]
+            async fn stamped() {
+                FORMAT.set(SegmentFormat::Stamped);
+                super::$test().await;
+            }
+        }
+    )+};
+}
+
 mod crash;
 mod damage;
 mod faults;
 mod model;
+mod reuse;
 mod spare;
 mod suite;
 
+use std::cell::Cell;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use taffrail_store::{Content, Entry, Position};
 
+use super::format::SegmentFormat;
 use super::memory_disk::MemoryDisk;
 use super::{Log, LogOptions, OpenLogError, SavedVote};
 use crate::metrics::NodeMetrics;
 use crate::shared::FatalCause;
 
+thread_local! {
+    /// The format in which the running test creates logs.
+    static FORMAT: Cell<SegmentFormat> = const { Cell::new(SegmentFormat::Stamped) };
+}
+
 fn options() -> LogOptions {
     LogOptions {
+        new_format: FORMAT.get(),
         segment_bytes: 4096,
         recent_bytes_max: 1000,
         queue_commands_max: 64,
@@ -152,7 +182,7 @@ async fn run(log: &Log, op: &Op) -> std::io::Result<()> {
 }
 
 /// Fills three segments: votes, entries of several sizes, commit indexes, a truncation, and a purge that deletes no
-/// segment yet.
+/// segment yet. Two more segments are purged at the beginning, and their files are reused if the format allows it.
 fn scenario() -> Vec<Op> {
     let vote = |term, committed| {
         Op::Vote(SavedVote {
@@ -163,7 +193,12 @@ fn scenario() -> Vec<Op> {
     };
     let mut ops = vec![
         vote(1, true),
-        Op::Append(vec![entry(0, 1, 30), entry(1, 2, 0)]),
+        Op::Append(vec![entry(0, 1, 3700)]),
+        Op::Truncate(position(0, 0)),
+        Op::Append(vec![entry(0, 1, 3690)]),
+        Op::Truncate(position(0, 0)),
+        Op::Append(vec![entry(0, 1, 400), entry(1, 2, 0)]),
+        Op::Purge(position(0, 1)),
         Op::Committed(position(1, 2)),
         Op::Append((3..12).map(|index| entry(1, index, 10 * index as usize)).collect()),
         Op::Truncate(position(1, 9)),

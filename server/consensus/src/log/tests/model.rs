@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use taffrail_store::Position;
 
-use super::{Model, Op, entry, open, run};
+use super::{FORMAT, Model, Op, SegmentFormat, entry, open, run};
 use crate::log::memory_disk::MemoryDisk;
 use crate::log::{SavedVote, entry_bytes};
 
@@ -105,10 +105,11 @@ fn check_read(log: &super::Log, model: &Model, from: u64, count: u64, bytes_max:
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_log_contains_what_was_written_to_it(plans in prop::collection::vec(plan(), 1..60)) {
+    fn a_log_contains_what_was_written_to_it(plans in prop::collection::vec(plan(), 1..60), is_plain: bool) {
+        FORMAT.set(if is_plain { SegmentFormat::Plain } else { SegmentFormat::Stamped });
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             let disk = MemoryDisk::default();

@@ -18,7 +18,6 @@ fn open(folder: &std::path::Path) -> (Log, std::thread::JoinHandle<()>) {
 }
 
 /// Spares are requested and renamed at the same time. None may be created over one that is in use.
-#[tokio::test]
 async fn a_hundred_rolled_segments_hold_every_entry() {
     let folder = tempfile::tempdir().unwrap();
     let (log, writer) = open(folder.path());
@@ -37,7 +36,6 @@ async fn a_hundred_rolled_segments_hold_every_entry() {
     writer.join().unwrap();
 }
 
-#[tokio::test]
 async fn a_folder_can_be_opened_only_once() {
     let folder = tempfile::tempdir().unwrap();
     let (log, writer) = open(folder.path());
@@ -47,3 +45,8 @@ async fn a_folder_can_be_opened_only_once() {
     writer.join().unwrap();
     assert!(RealDisk::open(folder.path(), true).is_ok());
 }
+
+test_each_format!(
+    a_hundred_rolled_segments_hold_every_entry,
+    a_folder_can_be_opened_only_once
+);
