@@ -57,6 +57,7 @@ impl Settings {
             open_tables_max: 10 << random.below(4),
             // With small sizes, the few versions of a run are sorted on disk. With large ones, longer values are sorted.
             sort_bytes: 128 << random.below(15),
+            separates_values: random.percent(80),
         };
         // The larger ones need more than half of what may be on the way to another member.
         let (large_value_bytes, quota_bytes) = random.weighted(&[(3, (1 << 20, 8 << 20)), (1, (9 << 20, 32 << 20))]);
