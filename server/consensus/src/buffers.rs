@@ -24,9 +24,10 @@ impl BufferSizes {
         4 * self.message_bytes
     }
 
-    /// Returns the limit for proposals that a leader has passed to raft and not applied yet.
+    /// Returns the limit for proposals that a leader has passed to raft and not applied yet. It applies once to its
+    /// own and once to forwarded ones.
     pub(crate) fn proposals_bytes(self) -> usize {
-        8 * self.message_bytes
+        6 * self.message_bytes
     }
 
     /// Returns the limit for proposals that wait to be sent to the leader.

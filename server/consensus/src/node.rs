@@ -57,8 +57,10 @@ pub(crate) struct NodeInner {
     pub failure: FatalCause,
     pub registry: Arc<PeerRegistry>,
     pub state: Arc<dyn StateReader>,
-    /// Limits the proposals that this member has passed to raft as the leader, its own and forwarded ones.
+    /// Limits the proposals of this member's clients that it has passed to raft as the leader.
     pub proposals: ByteLimit,
+    /// A separate limit, because otherwise a whole follower would get no more turns than one local client.
+    pub forwarded_proposals: ByteLimit,
     pub forwarder: Forwarder,
     pub handler: Arc<OnceLock<Arc<dyn PeerRequestHandler>>>,
     /// Locked during a change of the membership.
@@ -261,7 +263,7 @@ impl Node {
             registry: inner.registry.clone(),
             state: inner.state.clone(),
             shared: inner.shared.clone(),
-            proposals: inner.proposals.clone(),
+            proposals: inner.forwarded_proposals.clone(),
             readers: inner.readers.clone(),
             handler: inner.handler.clone(),
             node: Arc::downgrade(inner),

@@ -1,11 +1,13 @@
 //! The leader's side of a stream of forwarded proposals.
 
+use std::sync::Arc;
+
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
 use taffrail_proto::taffrailpb as pb;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -26,17 +28,18 @@ pub fn serve(
     let (replies, stream) = mpsc::channel(REPLIES_AHEAD_MAX);
     tokio::spawn(async move {
         while let Some(request) = requests.next().await {
+            let bytes = request.proposals.iter().map(|proposal| proposal.content.len()).sum();
+            let permit = Arc::new(limit.reserve(bytes).await);
             for proposal in request.proposals {
-                append(&raft, &limit, proposal, &replies).await;
+                append(&raft, permit.clone(), proposal, &replies).await;
             }
         }
     });
     ReceiverStream::new(stream)
 }
 
-async fn append(raft: &Raft, limit: &ByteLimit, proposal: pb::Proposal, replies: &ReplySender) {
+async fn append(raft: &Raft, permit: Arc<OwnedSemaphorePermit>, proposal: pb::Proposal, replies: &ReplySender) {
     let pb::Proposal { id, term, content } = proposal;
-    let permit = limit.reserve(content.len()).await;
     let only = leader_of(term);
     let (responder, outcome) = ProgressResponder::complete_only();
     let sent = raft

@@ -466,8 +466,9 @@ async fn abandoned_proposals_count_against_the_limit_of_the_leader() {
         let proposed = living.node.propose(number, large_request(number));
         assert!(tokio::time::timeout(Duration::from_millis(5), proposed).await.is_err());
     }
-    until("the limit to be reached", || lead.node.last_index() >= before + 4).await;
-    assert_eq!(lead.node.last_index(), before + 4);
+    // Three of its own and three forwarded ones.
+    until("the limit to be reached", || lead.node.last_index() >= before + 6).await;
+    assert_eq!(lead.node.last_index(), before + 6);
     for living in &nodes {
         living.home.gates.entries.open();
     }
