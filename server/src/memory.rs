@@ -13,6 +13,10 @@ const BYTES_MIN: u64 = 64 << 20;
 /// A small put in a transaction takes about a fifth of this while it runs, and so does an object of JSON.
 const BYTES_PER_TXN_PART: u64 = 8 << 10;
 
+/// An idle connection, and a small call that waits, take about a quarter of this.
+const BYTES_PER_CONNECTION: u64 = 128 << 10;
+const BYTES_PER_CALL: u64 = 32 << 10;
+
 /// What the member should get by with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryLimit {
@@ -44,6 +48,15 @@ impl MemoryLimit {
     /// Raft's queues and buffers use about an eighth of the memory.
     pub fn raft_buffers(self) -> BufferSizes {
         BufferSizes::within(self.bytes / 8)
+    }
+
+    pub fn client_connections_max(self) -> usize {
+        usize::try_from(self.bytes / BYTES_PER_CONNECTION).unwrap_or(usize::MAX)
+    }
+
+    /// Returns how many calls one connection may have open. HTTP/2 makes its client wait with further ones.
+    pub fn connection_streams_max(self) -> u32 {
+        u32::try_from(self.bytes / BYTES_PER_CALL).unwrap_or(u32::MAX)
     }
 
     /// Returns how many compares and operations one transaction may have.

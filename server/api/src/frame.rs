@@ -65,6 +65,31 @@ pub fn head(data: &[u8]) -> Option<(usize, &[u8])> {
     Some((u32::from_be_bytes([*a, *b, *c, *d]) as usize, rest))
 }
 
+/// Follows the headers in a stream of messages that arrives in arbitrary pieces.
+#[derive(Default)]
+pub struct Lengths {
+    header: [u8; HEAD_BYTES],
+    header_bytes: usize,
+    /// Until the next header.
+    remaining_bytes: usize,
+}
+
+impl Lengths {
+    /// Returns the length of the largest message whose header ends in this piece.
+    pub fn largest_in(&mut self, mut data: &[u8]) -> usize {
+        let mut largest = 0;
+        while let Some([byte, rest @ ..]) = data.get(self.remaining_bytes..) {
+            self.header[self.header_bytes] = *byte;
+            self.remaining_bytes = head(&self.header[..=self.header_bytes]).map_or(0, |(length, _)| length);
+            self.header_bytes = (self.header_bytes + 1) % HEAD_BYTES;
+            largest = largest.max(self.remaining_bytes);
+            data = rest;
+        }
+        self.remaining_bytes -= data.len();
+        largest
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -90,5 +115,17 @@ mod tests {
         assert_eq!(count(&[]), 0);
         assert_eq!(count(&[0, 0, 0, 0, 1, 9, 0, 0, 0, 0, 0]), 2);
         assert_eq!(count(&[0, 0, 0, 0, 9, 1]), 1);
+    }
+
+    #[test]
+    fn lengths_are_found_in_any_pieces() {
+        let data = [0, 0, 0, 0, 2, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 9, 9, 9, 9, 9];
+        for piece in 1..=data.len() {
+            let mut lengths = Lengths::default();
+            assert_eq!(
+                data.chunks(piece).map(|piece| lengths.largest_in(piece)).max(),
+                Some(256)
+            );
+        }
     }
 }

@@ -7,10 +7,12 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use axum::http::{HeaderMap, Request, Response};
+use futures::TryFutureExt;
 use http_body::Body as HttpBody;
-use http_body_util::{Either, Full};
+use http_body_util::{BodyStream, Either, Full};
 use hyper::body::Incoming;
 use taffrail_member::Member;
+use taffrail_member::watch::WatchAccount;
 use taffrail_proto::etcdserverpb::auth_server::AuthServer;
 use taffrail_proto::etcdserverpb::cluster_server::ClusterServer;
 use taffrail_proto::etcdserverpb::kv_server::KvServer;
@@ -29,14 +31,17 @@ use crate::decompress::{decompress, is_compressed};
 use crate::incoming::{self, CallBody};
 use crate::methods::{Kind, Method};
 use crate::metrics::grpc::{Call, GrpcMetrics};
-use crate::overload::{Sender, run_to_completion};
+use crate::overload::{Reservation, Sender, run_to_completion};
+use crate::services::WatchBody;
 use crate::status::{INVALID_CLIENT_API_VERSION, WireError};
 use crate::trace::Span;
+use crate::unsent::{OBSERVE, WATCH, charged_body};
 use crate::{Api, GRPC_OVERHEAD_BYTES, frame, outgoing};
 
 /// Metadata key with the client's API version, which is counted (etcd rpctypes/metadatafields.go).
 const CLIENT_API_VERSION: &str = "client-api-version";
 
+const PUT: &str = "/etcdserverpb.KV/Put";
 const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// Serves all gRPC paths of the client port.
@@ -76,6 +81,8 @@ pub struct GrpcResponseFuture {
     unary: Option<UnaryCall>,
     /// The member, if the stream must end when there is no leader.
     needs_leader: Option<Member>,
+    /// Set for streams of events.
+    watches: Option<Arc<WatchAccount>>,
 }
 
 /// A unary call in progress.
@@ -118,10 +125,16 @@ impl Future for GrpcResponseFuture {
         if let (Some(unary), Some((method, _))) = (self.unary.take(), &self.call) {
             unary.ended(*method, response.headers());
         }
-        Poll::Ready(Ok(match self.call.take() {
-            Some((method, call)) => record_end(response, method, call),
-            None => response,
-        }))
+        if let Some((method, call)) = self.call.take() {
+            response = record_end(response, method, call);
+        }
+        // A response that consists of a status must keep its empty body.
+        Poll::Ready(Ok(
+            match self.watches.take().filter(|_| !response.body().is_end_stream()) {
+                Some(account) => response.map(|body| charged_body(BodyStream::new(body), account)),
+                None => response,
+            },
+        ))
     }
 }
 
@@ -137,6 +150,7 @@ fn refused(status: Status) -> GrpcResponseFuture {
         call: None,
         unary: None,
         needs_leader: None,
+        watches: None,
     }
 }
 
@@ -162,7 +176,7 @@ impl Grpc {
     fn receive(self, request: Request<Incoming>, first: bytes::Bytes) -> ServiceFuture {
         if incoming::is_uncounted(&first) && !is_compressed(request.headers()) {
             return self.0.dispatch(request.map(|rest| {
-                Either::Left(CallBody::Unary {
+                Either::Left(CallBody {
                     message: Some(first),
                     rest,
                 })
@@ -197,10 +211,19 @@ impl Services {
             message = frame::first(body, bytes_max).await?;
             reservation.fit_request(message.len());
         }
-        let _reservation = (!may_wait_forever(head.uri.path())).then_some(reservation);
-        let Ok(response) = self
-            .dispatch(Request::from_parts(head, Either::Right(Body::new(Full::new(message)))))
-            .await;
+        let is_large_write = reservation.is_large() && matches!(head.uri.path(), PUT | TXN);
+        let reservation = (!may_wait_forever(head.uri.path())).then_some(reservation);
+        let work = self.dispatch(Request::from_parts(head, Either::Right(Body::new(Full::new(message)))));
+        let Ok(response) = if is_large_write {
+            LargeWrite {
+                work: Some(work),
+                reservation,
+            }
+            .run()
+            .await
+        } else {
+            work.await
+        };
         Ok(response)
     }
 
@@ -209,7 +232,7 @@ impl Services {
         match service {
             _ if request.uri().path() == TXN => Box::pin(admit_txn(self.api.clone(), self.kv.clone(), request)),
             "etcdserverpb.KV" => self.kv.clone().call(request),
-            "etcdserverpb.Watch" => self.watch.clone().call(request),
+            "etcdserverpb.Watch" => Box::pin(self.watch.clone().call(request).map_ok(WatchBody::install)),
             "etcdserverpb.Lease" => self.lease.clone().call(request),
             "etcdserverpb.Cluster" => self.cluster.clone().call(request),
             "etcdserverpb.Maintenance" => self.maintenance.clone().call(request),
@@ -219,6 +242,31 @@ impl Services {
             "grpc.health.v1.Health" => self.health.clone().call(request),
             // Unknown services were rejected earlier.
             _ => Box::pin(std::future::ready(Ok(Status::unimplemented("").into_http()))),
+        }
+    }
+}
+
+/// Continues if its call is cancelled, so that the reservation is held for as long as raft has the proposal.
+struct LargeWrite {
+    work: Option<ServiceFuture>,
+    reservation: Option<Reservation>,
+}
+
+impl LargeWrite {
+    async fn run(mut self) -> Result<Response<Body>, Infallible> {
+        let response = self.work.as_mut().expect("it runs once").await;
+        self.work = None;
+        response
+    }
+}
+
+impl Drop for LargeWrite {
+    fn drop(&mut self) {
+        if let Some(work) = self.work.take()
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            let reservation = self.reservation.take();
+            runtime.spawn(work.map_ok(move |_| drop(reservation)));
         }
     }
 }
@@ -273,13 +321,15 @@ impl Grpc {
         if call.unary.is_some() {
             call.unread = Some((self.clone(), request));
         } else if call.work.is_none() {
-            let request = if is_compressed(request.headers()) {
-                let bytes_max = self.0.api.request_bytes_max() + GRPC_OVERHEAD_BYTES;
-                decompress(request.map(Body::new), bytes_max).map(Either::Right)
-            } else {
-                request.map(|body| Either::Left(CallBody::Stream(body)))
-            };
-            call.work = Some(self.0.dispatch(request));
+            let bytes_max = self.0.api.request_bytes_max() + GRPC_OVERHEAD_BYTES;
+            let budget = self.0.api.0.overload.budget_of(request.extensions());
+            call.watches = matches!(request.uri().path(), WATCH | OBSERVE).then(|| budget.watches().clone());
+            let counted = |body| incoming::counted_stream(body, bytes_max, budget.clone());
+            let mut request = request.map(Body::new).map(counted);
+            if is_compressed(request.headers()) {
+                request = decompress(request, bytes_max).map(counted);
+            }
+            call.work = Some(self.0.dispatch(request.map(Either::Right)));
         }
         call
     }
@@ -315,6 +365,7 @@ impl Services {
             call: Some((method, call)),
             unary,
             needs_leader: needs_leader.then(|| self.api.member().clone()),
+            watches: None,
         }
     }
 

@@ -1,11 +1,13 @@
 //! Receives the message of a unary call once there is memory for it. Until then, flow control holds the client back.
+//! The messages of a stream do not wait: without memory, the stream fails.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
+use futures::StreamExt;
 use http_body::{Body, Frame};
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::Incoming;
 use tonic::Status;
 
@@ -15,35 +17,38 @@ use crate::overload::{ConnectionBudget, Reservation, Sender, UNCOUNTED_BYTES_MAX
 /// The highest compression ratio of DEFLATE.
 const GZIP_RATIO_MAX: usize = 1032;
 
-/// The body of a call from the network.
-pub(crate) enum CallBody {
-    Stream(Incoming),
-    /// Data after the message is discarded, because nothing is reserved for it.
-    Unary {
-        message: Option<Bytes>,
-        rest: Incoming,
-    },
+/// The body of a small unary call. Data after the message is discarded, because nothing is reserved for it.
+pub(crate) struct CallBody {
+    pub message: Option<Bytes>,
+    pub rest: Incoming,
 }
 
 impl Body for CallBody {
     type Data = Bytes;
     type Error = hyper::Error;
 
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        match self.get_mut() {
-            CallBody::Stream(body) => Pin::new(body).poll_frame(cx),
-            CallBody::Unary {
-                message: message @ Some(_),
-                ..
-            } => Poll::Ready(message.take().map(Frame::data).map(Ok)),
-            CallBody::Unary { rest, .. } => loop {
-                match ready!(Pin::new(&mut *rest).poll_frame(cx)) {
-                    Some(Ok(frame)) if frame.is_data() => {}
-                    end => return Poll::Ready(end),
-                }
-            },
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        if let Some(message) = self.message.take() {
+            return Poll::Ready(Some(Ok(Frame::data(message))));
+        }
+        loop {
+            match ready!(Pin::new(&mut self.rest).poll_frame(cx)) {
+                Some(Ok(frame)) if frame.is_data() => {}
+                end => return Poll::Ready(end),
+            }
         }
     }
+}
+
+/// Reserves memory for each message of a stream before it is buffered. tonic refuses those above `bytes_max`.
+pub(crate) fn counted_stream(body: tonic::body::Body, bytes_max: usize, budget: ConnectionBudget) -> tonic::body::Body {
+    let (mut lengths, mut reservation) = (frame::Lengths::default(), Reservation::new(budget));
+    tonic::body::Body::new(StreamBody::new(BodyStream::new(body).map(move |frame| {
+        let frame = frame?;
+        let length = frame.data_ref().map_or(0, |data| lengths.largest_in(data));
+        reservation.hold_for_stream_message(length.min(bytes_max))?;
+        Ok::<_, Status>(frame)
+    })))
 }
 
 /// Returns whether the first data of a body is a whole message that needs no reservation.

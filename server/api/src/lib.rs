@@ -22,6 +22,7 @@ mod slow_log;
 mod status;
 mod time;
 mod trace;
+mod unsent;
 mod validate;
 
 use std::sync::Arc;
@@ -97,7 +98,7 @@ impl Api {
         Api(Arc::new(Inner {
             slow: slow_log::SlowCallLog::new(config.warning_unary_request_duration),
             defragmenting: health::Defragmenting::default(),
-            overload: overload::Overload::new(&config.overload, config.txn_ops_max),
+            overload: overload::Overload::new(&config.overload, config.txn_ops_max, member.watch_memory()),
             usage: overload::UsageStatistics::default(),
             watchers: overload::WatcherCounts::default(),
             grpc_metrics: Arc::new(metrics::grpc::GrpcMetrics::new(config.extensive_metrics)),

@@ -21,7 +21,7 @@ use crate::overload::{Reservation, Transfer};
 use crate::status::{self, RESPONSE_TOO_LARGE};
 
 /// The unit in which a client's progress is observed.
-const PIECE_BYTES_MAX: usize = 64 << 10;
+pub(crate) const PIECE_BYTES_MAX: usize = 64 << 10;
 /// The number of the field `kvs` in `RangeResponse`.
 const KVS_FIELD: u32 = 2;
 

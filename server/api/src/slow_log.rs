@@ -117,6 +117,11 @@ impl Note {
 impl<A: RequestNote> TimedRequest<A> {
     /// Stores a note if the call will be logged.
     pub fn answered<E>(self, answer: &Result<A::Answer, E>) {
+        self.answered_with(answer, 0);
+    }
+
+    /// Like [`Self::answered`], for a response that lacks `deferred_bytes` of rows.
+    pub fn answered_with<E>(self, answer: &Result<A::Answer, E>, deferred_bytes: usize) {
         if self.started.elapsed() <= self.expected && !tracing::enabled!(tracing::Level::DEBUG) {
             return;
         }
@@ -127,7 +132,7 @@ impl<A: RequestNote> TimedRequest<A> {
             request_count,
             request_bytes: self.request_bytes as i64,
             response_count,
-            response_bytes: answer.map_or(0, |answer| answer.encoded_len() as i64),
+            response_bytes: answer.map_or(0, |answer| (answer.encoded_len() + deferred_bytes) as i64),
             content: self.request.as_ref().map_or(String::new(), |request| request.text()),
         })));
     }

@@ -121,6 +121,9 @@ impl SnapshotReceiver for Incoming {
     }
 }
 
+/// A batch keeps the versions that it replaces in memory, so it ends after this much.
+const BATCH_REPLACED_BYTES_MAX: usize = 8 << 20;
+
 /// A store with its listener.
 pub(crate) struct StoreApply {
     store: Store,
@@ -128,19 +131,32 @@ pub(crate) struct StoreApply {
     listener: Arc<dyn StateListener>,
 }
 
-impl Apply for StoreApply {
-    fn apply(&mut self, entries: &[Entry]) -> Result<Vec<Applied>, StoreFailure> {
+impl StoreApply {
+    /// Applies the first entries, at least one.
+    fn apply_batch(&mut self, entries: &[Entry]) -> Result<Vec<Applied>, StoreFailure> {
         let mut last = Instant::now();
         let mut lap = || {
             let now = Instant::now();
             now.duration_since(std::mem::replace(&mut last, now))
         };
-        let mut batch = self.applier.apply_timed(entries, &mut |entry, applied| {
-            self.listener.evaluated(entry, applied, lap());
-        })?;
+        let mut batch = self
+            .applier
+            .apply_timed(entries, BATCH_REPLACED_BYTES_MAX, &mut |entry, applied| {
+                self.listener.evaluated(entry, applied, lap());
+            })?;
         self.listener.committed(lap());
         self.listener.applied(&mut batch, &self.store.view());
         Ok(batch)
+    }
+}
+
+impl Apply for StoreApply {
+    fn apply(&mut self, entries: &[Entry]) -> Result<Vec<Applied>, StoreFailure> {
+        let mut applied = self.apply_batch(entries)?;
+        while applied.len() < entries.len() {
+            applied.extend(self.apply_batch(&entries[applied.len()..])?);
+        }
+        Ok(applied)
     }
 
     fn install(&mut self, state: Box<dyn Any + Send>) -> Result<AppliedState, StoreFailure> {

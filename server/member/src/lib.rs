@@ -66,7 +66,10 @@ pub use range::KeyRange;
 pub use read::{OwnedAllowance, is_read_only};
 pub use status::Status;
 pub use taffrail_consensus::{ConsensusError, Leadership, MemberId, MoveLeaderError, RaftProgress, histogram, metrics};
-pub use taffrail_store::{Allowance, ApplyError, AuthError, Caller, DeferredRows, RangeError, RowSizes, Sizes, View};
+pub use taffrail_store::{
+    Allowance, ApplyError, AuthError, Caller, DeferredRows, RangeError, RowSizes, Sizes, StoreFailure, View, WriteCost,
+    WrittenKeys,
+};
 pub use write::TxnError;
 
 /// Handle to a running member. Cloning is cheap.

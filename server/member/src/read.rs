@@ -41,7 +41,8 @@ impl Member {
         self.metrics().request_finished("Range", answer.is_ok(), took);
         if self.0.listener.slow.is_slow(took) {
             self.metrics().slow_applies.inc();
-            self.0.listener.slow.range(took, request, &answer);
+            let deferred = deferred.as_ref().map(|rows| rows.sizes()).unwrap_or_default();
+            self.0.listener.slow.range(took, request, &answer, deferred);
         }
         (answer, deferred)
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use prost::Message;
 use taffrail_proto::etcdserverpb::response_op::Response as OpResponse;
 use taffrail_proto::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse};
-use taffrail_store::{ApplyResult, Response};
+use taffrail_store::{ApplyResult, Response, RowSizes};
 
 use crate::log_rate_limit::LogRateLimit;
 use crate::{ReadError, request_text};
@@ -35,8 +35,18 @@ impl SlowApplyLog {
         self.log(took, "", || request_text::entry(entry), response, answer.as_ref().err());
     }
 
-    pub fn range(&self, took: Duration, request: &RangeRequest, answer: &Result<RangeResponse, ReadError>) {
-        let response = || answer.as_ref().map_or(String::new(), range_size);
+    pub fn range(
+        &self,
+        took: Duration,
+        request: &RangeRequest,
+        answer: &Result<RangeResponse, ReadError>,
+        deferred: RowSizes,
+    ) {
+        let response = || {
+            answer
+                .as_ref()
+                .map_or(String::new(), |answer| range_size(answer, deferred))
+        };
         let request = || request_text::range(request);
         self.log(took, "read-only range ", request, response, answer.as_ref().err());
     }
@@ -70,11 +80,11 @@ impl SlowApplyLog {
     }
 }
 
-fn range_size(answer: &RangeResponse) -> String {
+fn range_size(answer: &RangeResponse, deferred: RowSizes) -> String {
     format!(
         "range_response_count:{} size:{}",
-        answer.kvs.len(),
-        answer.encoded_len()
+        answer.kvs.len() + deferred.rows,
+        answer.encoded_len() + deferred.encoded_bytes
     )
 }
 

@@ -36,6 +36,14 @@ pub fn convert_large_messages_by(aside: RunAside) {
     RUN_ASIDE.get_or_init(|| aside);
 }
 
+/// Runs the encoding of a message of this size, aside if it is large.
+pub fn run_encoding(bytes: usize, mut encode: impl FnMut()) {
+    match RUN_ASIDE.get() {
+        Some(aside) if bytes > LARGE_BYTES => aside(&mut encode),
+        _ => encode(),
+    }
+}
+
 /// Encodes `T`, decodes `U`.
 pub struct FittingCodec<T, U>(PhantomData<(T, U)>);
 
@@ -76,14 +84,10 @@ impl<T: Message> Encoder for FittingEncoder<T> {
     fn encode(&mut self, item: T, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         let bytes = item.encoded_len();
         let mut encoded = Ok(());
-        let mut encode = || {
+        run_encoding(bytes, || {
             buffer.reserve(bytes);
             encoded = item.encode(&mut *buffer);
-        };
-        match RUN_ASIDE.get() {
-            Some(aside) if bytes > LARGE_BYTES => aside(&mut encode),
-            _ => encode(),
-        }
+        });
         encoded.map_err(|error| Status::internal(error.to_string()))
     }
 

@@ -182,7 +182,9 @@ impl Connections {
         Connections {
             api,
             windows: ReceiveWindows::new(&config.api.overload),
-            streams_max: config.connection_streams_max,
+            streams_max: config
+                .connection_streams_max
+                .min(config.memory.connection_streams_max()),
             ping_interval: config.ping_interval,
             ping_timeout: config.ping_timeout,
             any_authority: config.api.http.hosts == Allowlist::Everyone,

@@ -69,7 +69,7 @@ impl ConnectionLimit {
             tracing::warn!(
                 connections_max = self.connections_max,
                 "connection limit reached: new connections wait until others close; \
-                 close idle clients or raise the limit of open files"
+                 close idle clients, or raise the limits of open files and memory"
             );
         }
         let mut free = pin!(Arc::clone(&self.free).acquire_owned());

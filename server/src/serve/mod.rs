@@ -78,7 +78,11 @@ impl Listeners {
             let listener = |endpoint| Listener::open(endpoint, &options, tls.as_ref(), limit);
             endpoints.iter().map(listener).collect()
         };
-        let client_limit = ConnectionLimit::new(files.client_connections_max());
+        let client_limit = ConnectionLimit::new(
+            files
+                .client_connections_max()
+                .min(config.memory.client_connections_max()),
+        );
         let peer_limit = ConnectionLimit::new(files.peer_connections_max());
         let metrics_limit = ConnectionLimit::new(METRICS_CONNECTIONS_MAX);
         let peer = bind(&listen.peer, &tls.peer, &peer_limit)?;

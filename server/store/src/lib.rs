@@ -34,7 +34,7 @@ mod view;
 
 pub use allowance::{Allowance, Unlimited};
 pub use applied::{Applied, ApplyResult, Content, Entry, Position, Response};
-pub use apply::{Applier, UnreadTxn};
+pub use apply::{Applier, UnreadTxn, WriteCost, WrittenKeys};
 pub use auth::{Auth, AuthError, Caller, PermitError, ROOT};
 pub use check::{CheckReport, Finding};
 pub use deferred_rows::DeferredRows;

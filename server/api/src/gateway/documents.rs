@@ -84,6 +84,7 @@ pub(super) struct Documents {
     pub refuse: Option<oneshot::Sender<Status>>,
     pub buffer: BytesMut,
     pub end: DocumentEnd,
+    pub reservation: Reservation,
 }
 
 impl Documents {
@@ -103,6 +104,7 @@ impl Documents {
 
     async fn message(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
+            self.reservation.hold_for_stream_message(self.buffer.len())?;
             if let Some(end) = self.end.find(&self.buffer) {
                 let document = self.buffer.split_to(end);
                 self.end = DocumentEnd::default();

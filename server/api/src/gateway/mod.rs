@@ -30,6 +30,7 @@ use tonic::Status;
 use crate::grpc::may_wait_forever;
 use crate::outgoing::{Outgoing, reserved_body};
 use crate::overload::{Reservation, Sender};
+use crate::status::TIMED_OUT;
 use crate::{Api, ClientCertificate, ClientId, GRPC_OVERHEAD_BYTES, Grpc};
 use convert::Converter;
 use responses::ResponseMessages;
@@ -40,6 +41,11 @@ pub(crate) const ROOT: &str = "/v3/";
 
 /// JSON is larger than the binary format: base64 alone takes four characters for three bytes.
 const JSON_BYTES_PER_BYTE: usize = 2;
+
+/// While a response is converted, it exists encoded, decoded, and as text in a buffer that grows.
+const COPIES_IN_CONVERSION: usize = 4;
+/// The copies of smaller responses are bounded by the slots for conversions.
+const LARGE_RESPONSE_BYTES: usize = 2 << 20;
 
 /// etcd's error text (embed/serve.go).
 const NAME_IGNORED: &str =
@@ -115,9 +121,21 @@ impl Gateway {
         let reservation = (!may_wait_forever(&route.method)).then_some(reservation);
         let mut response = self.send(route, &head, message).await;
         drop(reservation);
-        let outgoing = Outgoing::detach(response.extensions_mut());
+        let mut outgoing = Outgoing::detach(response.extensions_mut());
         let answer = ResponseMessages::of(response).next().await;
         let answer = answer.unwrap_or_else(|| Err(Status::internal("no answer")))?;
+        if let Some(Outgoing {
+            reservation,
+            range: None,
+        }) = &mut outgoing
+            && answer.len() > LARGE_RESPONSE_BYTES
+        {
+            let resized = reservation
+                .resize_existing(&converter.sender, answer.len(), COPIES_IN_CONVERSION * answer.len())
+                .await;
+            // A refusal would tell the client that its request was not executed.
+            resized.map_err(|_| TIMED_OUT)?;
+        }
         let text = converter.text(&route.response, answer).await?;
         Ok(match outgoing {
             None => success(Body::from(text)),

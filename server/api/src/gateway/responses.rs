@@ -26,10 +26,18 @@ impl ResponseMessages {
         }
     }
 
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
     /// Returns the next message, or None once the call has ended successfully.
     pub async fn next(&mut self) -> Option<Result<Bytes, Status>> {
         loop {
             if let Some(message) = frame::take(&mut self.buffer) {
+                if self.buffer.is_empty() {
+                    // An idle stream must not keep the memory of its largest message.
+                    self.buffer = BytesMut::new();
+                }
                 return Some(Ok(message));
             }
             if let Some(status) = self.ended.take() {

@@ -7,8 +7,10 @@ use axum::extract::Request;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
+use http_body::Frame;
 use http_body_util::StreamBody;
 use prost_reflect::MessageDescriptor;
+use taffrail_member::watch::{Unsent, WatchAccount};
 use tokio::sync::oneshot;
 use tonic::Status;
 
@@ -18,6 +20,8 @@ use super::responses::ResponseMessages;
 use super::routes::Route;
 use super::scan::DocumentEnd;
 use super::{CallBody, Gateway, error, success};
+use crate::overload::Reservation;
+use crate::unsent::{OBSERVE, WATCH, charged_body};
 
 impl Gateway {
     /// Sends the response head with the first message, because the status of the call is unknown before.
@@ -35,6 +39,8 @@ impl Gateway {
         };
         let mut lines = JsonLines {
             answers: ResponseMessages::of(self.send(route, &head, outgoing).await),
+            watches: matches!(&*route.method, WATCH | OBSERVE).then(|| converter.budget.watches().clone()),
+            unconverted: None,
             converter,
             descriptor: route.response.clone(),
             refused: Some(refused),
@@ -61,6 +67,7 @@ impl Gateway {
             refuse: Some(refuse),
             buffer: BytesMut::new(),
             end: DocumentEnd::default(),
+            reservation: Reservation::new(converter.budget.clone()),
         };
         CallBody::new(StreamBody::new(futures::stream::unfold(documents, Documents::next)))
     }
@@ -68,6 +75,9 @@ impl Gateway {
 
 struct JsonLines {
     answers: ResponseMessages,
+    /// Set for streams of events.
+    watches: Option<Arc<WatchAccount>>,
+    unconverted: Option<Unsent>,
     converter: Arc<Converter>,
     descriptor: MessageDescriptor,
     /// Receives the error if the request stream fails. None once it has ended.
@@ -82,14 +92,24 @@ impl JsonLines {
             answer = self.answers.next() => answer?,
         };
         let line = match answer {
-            Ok(message) => self.converter.text(&self.descriptor, message).await,
+            Ok(message) => {
+                self.charge_unconverted(message.len());
+                self.converter.text(&self.descriptor, message).await
+            }
             Err(status) => Err(status),
         };
+        self.charge_unconverted(0);
         Some(line.map(|text| format!("{{\"result\":{text}}}\n")))
+    }
+
+    fn charge_unconverted(&mut self, message_bytes: usize) {
+        let bytes = message_bytes + self.answers.buffered_bytes();
+        self.unconverted = self.watches.as_ref().map(|account| account.charge(bytes));
     }
 
     /// Returns the response body, beginning with `first`. An error becomes the last line.
     fn body(self, first: String) -> Body {
+        let watches = self.watches.clone();
         let rest = futures::stream::unfold(Some(self), |lines| async {
             let mut lines = lines?;
             match lines.next().await? {
@@ -98,7 +118,11 @@ impl JsonLines {
             }
         });
         let lines = futures::stream::once(std::future::ready(first)).chain(rest);
-        Body::from_stream(lines.map(|line| Ok::<_, std::convert::Infallible>(Bytes::from(line))))
+        let frames = lines.map(|line| Ok(Frame::data(Bytes::from(line))));
+        match watches {
+            Some(account) => Body::new(charged_body(frames, account)),
+            None => Body::new(StreamBody::new(frames)),
+        }
     }
 }
 

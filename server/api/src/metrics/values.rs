@@ -215,6 +215,7 @@ impl Values {
             counter "taffrail_requests_refused", "Requests rejected because of overload" => api.overload.refused();
             gauge "taffrail_request_memory_bytes", "Memory reserved for requests and responses" => api.overload.memory.used_bytes() as u64;
             gauge "taffrail_request_memory_bytes_max", "Budget for requests and responses" => api.config.overload.budget_bytes as u64;
+            gauge "taffrail_watch_memory_bytes", "Memory of events that wait for their clients" => api.member.watch_memory().used_bytes() as u64;
             counter "taffrail_stalled_connections_closed", "Connections closed because they held memory that others waited for" => api.overload.memory.closed_connections();
         }
         api.usage.encode(page)?;

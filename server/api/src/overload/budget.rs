@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
+use taffrail_member::watch::{WatchAccount, WatchMemory};
 use tokio::sync::Notify;
 
 use super::fair_share::FairShare;
@@ -25,13 +26,23 @@ const QUEUED_BYTES_MAX: usize = 512 << 20;
 pub(super) enum Pool {
     /// Nobody waits for this one. If it is exhausted, a small message is treated as a large one.
     Small,
-    /// What the transport has buffered of large requests that wait. If it is exhausted, they are refused.
+    /// What the transport has buffered of large requests that wait, and responses that exist before their turn. If it
+    /// is exhausted, they are refused.
     Queued,
     Requests,
     Responses,
+    /// Watch streams, watchers and the receive buffers of streams. Nobody waits for it, because they may never end. It is
+    /// in addition to `budget_bytes`.
+    Streams,
 }
 
-const POOLS: [Pool; 4] = [Pool::Small, Pool::Queued, Pool::Requests, Pool::Responses];
+const POOLS: [Pool; 5] = [
+    Pool::Small,
+    Pool::Queued,
+    Pool::Requests,
+    Pool::Responses,
+    Pool::Streams,
+];
 
 impl Pool {
     fn bytes(self, config: &OverloadConfig) -> usize {
@@ -41,6 +52,7 @@ impl Pool {
             Pool::Queued => (11 * share).min(QUEUED_BYTES_MAX),
             Pool::Requests => 6 * share,
             Pool::Responses => 11 * share,
+            Pool::Streams => 16 * share,
         }
     }
 
@@ -69,17 +81,20 @@ impl ReceiveWindows {
 
 pub(crate) struct MemoryBudget {
     config: OverloadConfig,
-    pools: [FairShare; 4],
+    pools: [FairShare; POOLS.len()],
+    watches: Arc<WatchMemory>,
     contended: Notify,
     refused: AtomicU64,
     closed_connections: AtomicU64,
 }
 
 impl MemoryBudget {
-    pub(super) fn new(config: &OverloadConfig) -> Arc<Self> {
+    pub(super) fn new(config: &OverloadConfig, watches: Arc<WatchMemory>) -> Arc<Self> {
+        watches.limit_to(config.budget_bytes / 2);
         Arc::new(Self {
             config: *config,
-            pools: POOLS.map(|pool| FairShare::new(pool.bytes(config), config.wait_max)),
+            watches,
+            pools: POOLS.map(|pool| FairShare::new(pool.bytes(config), config.wait_max).extending_waits()),
             contended: Notify::new(),
             refused: AtomicU64::new(0),
             closed_connections: AtomicU64::new(0),
@@ -87,7 +102,7 @@ impl MemoryBudget {
     }
 
     pub fn used_bytes(&self) -> usize {
-        self.pools.iter().map(FairShare::used).sum()
+        self.pools[..Pool::Streams as usize].iter().map(FairShare::used).sum()
     }
 
     pub fn waiting(&self) -> usize {
@@ -109,7 +124,8 @@ pub struct ConnectionBudget(Arc<Connection>);
 
 struct Connection {
     member: Arc<MemoryBudget>,
-    pools: [FairShare; 4],
+    pools: [FairShare; POOLS.len()],
+    watches: Arc<WatchAccount>,
     /// How many messages, or pieces of them, wait for the client.
     transfers: AtomicUsize,
     /// How often there were none left.
@@ -129,11 +145,16 @@ impl ConnectionBudget {
         let config = &member.config;
         Self(Arc::new(Connection {
             member: member.clone(),
-            pools: POOLS.map(|pool| FairShare::new(pool.connection_bytes(config), config.wait_max)),
+            watches: member.watches.account(),
+            pools: POOLS.map(|pool| FairShare::new(pool.connection_bytes(config), config.wait_max).extending_waits()),
             transfers: AtomicUsize::new(0),
             drained: AtomicUsize::new(0),
             transferred_bytes: AtomicUsize::new(0),
         }))
+    }
+
+    pub(crate) fn watches(&self) -> &Arc<WatchAccount> {
+        &self.0.watches
     }
 
     pub(super) fn capacity(&self, pool: Pool) -> usize {
@@ -175,7 +196,11 @@ impl ConnectionBudget {
     /// Accounts for what the transport buffers of a request of this length while it waits.
     pub(super) fn enqueue(&self, length: usize) -> Result<Grant, WireError> {
         let window = ReceiveWindows::new(&self.0.member.config).stream_bytes as usize;
-        self.try_acquire(Pool::Queued, length.min(window))
+        self.hold_while_waiting(length.min(window))
+    }
+
+    pub(super) fn hold_while_waiting(&self, bytes: usize) -> Result<Grant, WireError> {
+        self.try_acquire(Pool::Queued, bytes.min(self.capacity(Pool::Queued)))
             .ok_or_else(|| self.refuse())
     }
 
@@ -192,12 +217,31 @@ impl ConnectionBudget {
 
     /// Resolves if the client holds memory that others wait for, and transfers too little. Close its connection then.
     pub async fn stalled(self) {
+        tokio::select! { biased; () = self.stalled_in_calls() => {}, () = self.stalled_in_watches() => {} }
+        self.0.member.closed_connections.fetch_add(1, Relaxed);
+    }
+
+    async fn stalled_in_watches(&self) {
+        let (memory, account) = (&self.0.member.watches, &self.0.watches);
+        loop {
+            memory.exhausted().await;
+            account.take_sent_bytes();
+            let unsent_bytes = account.unsent_bytes();
+            tokio::time::sleep(STALL_INTERVAL).await;
+            if account.take_sent_bytes() < unsent_bytes / PROGRESS_DIVISOR && memory.is_exhausted() {
+                return;
+            }
+        }
+    }
+
+    async fn stalled_in_calls(&self) {
         let Connection {
             member,
             pools,
             transfers,
             drained,
             transferred_bytes,
+            ..
         } = &*self.0;
         loop {
             let contended = member.contended.notified();
@@ -206,11 +250,10 @@ impl ConnectionBudget {
             }
             let drained_before = drained.load(Relaxed);
             let was_transferring = transfers.load(Relaxed) > 0;
-            let held_bytes = pools
+            let held_bytes: usize = [Pool::Small, Pool::Requests, Pool::Responses]
                 .iter()
-                .map(FairShare::used)
-                .sum::<usize>()
-                .saturating_sub(pools[Pool::Queued as usize].used());
+                .map(|pool| pools[*pool as usize].used())
+                .sum();
             transferred_bytes.store(0, Relaxed);
             tokio::time::sleep(STALL_INTERVAL).await;
             let waited_for_client = was_transferring && drained.load(Relaxed) == drained_before;
@@ -218,7 +261,6 @@ impl ConnectionBudget {
                 && transferred_bytes.load(Relaxed) < held_bytes / PROGRESS_DIVISOR
                 && member.waiting() > 0
             {
-                member.closed_connections.fetch_add(1, Relaxed);
                 return;
             }
         }
@@ -264,13 +306,16 @@ mod tests {
 
     /// Returns whether a connection that holds its whole share is closed.
     async fn is_closed(waits_for_client: bool, bytes_per_second: usize, other_needs_bytes: usize) -> bool {
-        let member = MemoryBudget::new(&OverloadConfig {
-            requests_max: 1,
-            long_reads_max: 1,
-            wait_max: Duration::from_secs(5),
-            txn_parts_max: 1,
-            budget_bytes: 32 << 20,
-        });
+        let member = MemoryBudget::new(
+            &OverloadConfig {
+                requests_max: 1,
+                long_reads_max: 1,
+                wait_max: Duration::from_secs(5),
+                txn_parts_max: 1,
+                budget_bytes: 32 << 20,
+            },
+            Arc::default(),
+        );
         let (holder, other, sender) = (
             ConnectionBudget::new(&member),
             ConnectionBudget::new(&member),

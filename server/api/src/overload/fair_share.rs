@@ -14,9 +14,13 @@ use super::turns::{Queue, Turns};
 /// Maximum number of waiting requests per client, because each takes memory.
 const WAITING_PER_CLIENT_MAX: usize = 16_384;
 
+/// How many times `wait_max` a request may spend in a queue that moves.
+const EXTENDED_WAITS_MAX: usize = 12;
+
 pub(super) struct FairShare {
     shared: Arc<RequestSlots>,
     wait_max: Duration,
+    waits_max: usize,
     refused: AtomicU64,
 }
 
@@ -28,6 +32,8 @@ struct RequestSlots {
 struct SlotsState {
     free: usize,
     waiting: usize,
+    /// How many requests have got a slot after waiting.
+    served: u64,
     /// By name, and within each name by address.
     queues: Turns<Turns<VecDeque<WaitingRequest>>>,
 }
@@ -57,6 +63,7 @@ impl FairShare {
         let state = SlotsState {
             free: capacity,
             waiting: 0,
+            served: 0,
             queues: Turns::default(),
         };
         FairShare {
@@ -65,7 +72,17 @@ impl FairShare {
                 state: Mutex::new(state),
             }),
             wait_max,
+            waits_max: 1,
             refused: AtomicU64::new(0),
+        }
+    }
+
+    /// Lets requests wait beyond `wait_max` while others are served. For a resource that admits so few at a time that a
+    /// burst takes longer than that.
+    pub fn extending_waits(self) -> Self {
+        Self {
+            waits_max: EXTENDED_WAITS_MAX,
+            ..self
         }
     }
 
@@ -73,20 +90,29 @@ impl FairShare {
     pub async fn acquire(&self, sender: &Sender, cost: usize) -> Option<RequestSlot> {
         let slot = match self.shared.acquire(sender, cost) {
             SlotResult::Free(slot) => return Some(slot),
-            SlotResult::Waits(slot) => {
-                let waited = tokio::time::timeout(self.wait_max, slot).await;
-                if waited.is_err() {
-                    // Smaller requests may have queued behind this one.
-                    self.shared.assign_slots(&mut self.shared.state());
-                }
-                waited.ok().and_then(Result::ok)
-            }
+            SlotResult::Waits(slot) => Box::pin(self.wait(slot)).await,
             SlotResult::Full => None,
         };
         if slot.is_none() {
             self.refused.fetch_add(1, Relaxed);
         }
         slot
+    }
+
+    async fn wait(&self, mut slot: oneshot::Receiver<RequestSlot>) -> Option<RequestSlot> {
+        for _ in 0..self.waits_max {
+            let served = self.shared.state().served;
+            if let Ok(slot) = tokio::time::timeout(self.wait_max, &mut slot).await {
+                return slot.ok();
+            }
+            if self.shared.state().served == served {
+                break;
+            }
+        }
+        drop(slot);
+        // Smaller requests may have queued behind this one.
+        self.shared.assign_slots(&mut self.shared.state());
+        None
     }
 
     /// Returns None instead of waiting.
@@ -170,6 +196,8 @@ impl RequestSlots {
                 // The request timed out in the meantime. Clear the cost, because dropping the slot would otherwise take
                 // the lock that is held here.
                 state.free += std::mem::take(&mut slot.cost);
+            } else {
+                state.served += 1;
             }
         }
     }
@@ -312,5 +340,19 @@ mod tests {
             order.into_inner().unwrap(),
             ["busy@a", "quiet@a", "busy@b", "quiet@a", "busy@c", "busy@a"]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_is_extended_only_while_the_queue_moves_and_not_forever() {
+        for (held_s, served) in [(7, 1), (4, 18)] {
+            let share = FairShare::new(1, Duration::from_millis(5_900)).extending_waits();
+            let run = async |_| {
+                if let Some(_slot) = share.acquire(&client("a"), 1).await {
+                    tokio::time::sleep(Duration::from_secs(held_s)).await;
+                }
+            };
+            futures::future::join_all((0..25).map(run)).await;
+            assert_eq!((share.refused(), share.waiting()), (25 - served, 0));
+        }
     }
 }

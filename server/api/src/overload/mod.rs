@@ -12,12 +12,14 @@ mod turns;
 mod txn_size;
 mod usage;
 mod watchers;
+mod write_cost;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::Extensions;
+use taffrail_member::watch::WatchMemory;
 use taffrail_member::{Caller, View};
 use taffrail_proto::etcdserverpb::request_op::Request as Operation;
 use taffrail_proto::etcdserverpb::{RangeRequest, TxnRequest};
@@ -53,7 +55,7 @@ pub struct OverloadConfig {
     /// Maximum number of compares and operations that one transaction has memory for, with those of nested ones.
     /// The same holds for the objects of a request in JSON.
     pub txn_parts_max: usize,
-    /// Memory for all requests and responses.
+    /// Memory for all requests and responses. The limits for watches and for one write are derived from it.
     pub budget_bytes: usize,
 }
 
@@ -63,6 +65,8 @@ pub(crate) struct Overload {
     /// them.
     local_reads: FairShare,
     long_reads: FairShare,
+    /// Estimates of what a write replaces. They have their own slots, so that lists do not delay writes.
+    estimates: FairShare,
     pub decoding: Decoding,
     pub memory: Arc<MemoryBudget>,
     /// For requests whose transport has no budget per connection.
@@ -71,14 +75,15 @@ pub(crate) struct Overload {
 
 impl Overload {
     /// A transaction without nested ones may always have `txn_ops_max` operations.
-    pub fn new(config: &OverloadConfig, txn_ops_max: usize) -> Self {
-        let memory = MemoryBudget::new(config);
+    pub fn new(config: &OverloadConfig, txn_ops_max: usize, watches: &Arc<WatchMemory>) -> Self {
+        let memory = MemoryBudget::new(config, watches.clone());
         Overload {
             shared_connection: ConnectionBudget::new(&memory),
             memory,
             requests: FairShare::new(config.requests_max * REQUEST_BYTES_MIN, config.wait_max),
             local_reads: FairShare::new(config.requests_max, config.wait_max),
             long_reads: FairShare::new(config.long_reads_max, config.wait_max),
+            estimates: FairShare::new(config.long_reads_max, config.wait_max).extending_waits(),
             decoding: Decoding::new(config, txn_ops_max),
         }
     }
@@ -115,8 +120,9 @@ impl Overload {
         self.shares().map(FairShare::refused).iter().sum::<u64>() + self.memory.refused()
     }
 
-    fn shares(&self) -> [&FairShare; 4] {
+    fn shares(&self) -> [&FairShare; 5] {
         [
+            &self.estimates,
             &self.requests,
             &self.local_reads,
             &self.long_reads,

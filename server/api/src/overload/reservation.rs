@@ -5,13 +5,16 @@ use taffrail_member::Allowance;
 
 use super::Sender;
 use super::budget::{ConnectionBudget, Grant, Pool, Transfer};
-use crate::status::WireError;
+use crate::status::{NO_STREAM_MEMORY, WireError};
 
 /// Smaller messages take less memory than the state of their call.
 pub(crate) const UNCOUNTED_BYTES_MAX: usize = 2 << 10;
 const SMALL_BYTES_MAX: usize = 128 << 10;
 /// A request exists as a message and as a log entry.
 const COPIES_OF_REQUEST: usize = 2;
+
+/// A read that did not fit is repeated with this many times the memory.
+const RETRY_FACTOR: usize = 4;
 
 #[derive(Default)]
 pub(crate) struct Reservation {
@@ -64,14 +67,59 @@ impl Reservation {
         }
     }
 
-    /// Waits for as much as one response may use, for a read that is repeated because it did not fit.
-    pub async fn restart_with_maximum(&mut self, sender: &Sender) -> Result<(), WireError> {
+    /// Waits for more memory, for a read that is repeated because it did not fit. Returns false if the read already had as
+    /// much as one response may use.
+    pub async fn restart_with_more(&mut self, sender: &Sender) -> Result<bool, WireError> {
         self.bytes_max = self
             .budget
             .as_ref()
             .map_or(0, |budget| budget.capacity(Pool::Responses));
+        if self.held_bytes() >= self.bytes_max {
+            return Ok(false);
+        }
         self.used_bytes = 0;
-        self.resize(sender, self.bytes_max).await
+        let bytes = RETRY_FACTOR * self.held_bytes().max(SMALL_BYTES_MAX);
+        self.resize(sender, bytes.min(self.bytes_max)).await?;
+        Ok(true)
+    }
+
+    /// Like [`Self::resize`], for a response of which `existing_bytes` are in memory while it waits.
+    pub async fn resize_existing(
+        &mut self,
+        sender: &Sender,
+        existing_bytes: usize,
+        bytes: usize,
+    ) -> Result<(), WireError> {
+        let must_wait = bytes > UNCOUNTED_BYTES_MAX && !self.try_hold(bytes, Pool::Responses);
+        let budget = self.budget.as_ref().filter(|_| must_wait);
+        let _queued = budget
+            .map(|budget| budget.hold_while_waiting(existing_bytes))
+            .transpose()?;
+        self.resize(sender, bytes).await
+    }
+
+    /// Holds at least this many bytes for a stream or a watcher.
+    pub fn hold_for_stream(&mut self, bytes: usize) -> Result<(), WireError> {
+        if bytes <= self.held_bytes() {
+            return Ok(());
+        }
+        self.try_grow(Pool::Streams, bytes).ok_or(NO_STREAM_MEMORY)
+    }
+
+    /// Accounts for a stream's receive buffer, which grows by doubling and keeps the size of its largest message.
+    pub fn hold_for_stream_message(&mut self, length: usize) -> Result<(), WireError> {
+        if length <= UNCOUNTED_BYTES_MAX {
+            return Ok(());
+        }
+        self.hold_for_stream(2 * length)
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.grant.as_ref().map_or(0, Grant::bytes)
+    }
+
+    pub fn is_large(&self) -> bool {
+        self.held_bytes() > SMALL_BYTES_MAX
     }
 
     /// Holds this many bytes for a response, and waits for them if necessary.

@@ -18,7 +18,7 @@ use super::watch::WatchResponses;
 use crate::Api;
 use crate::outgoing::{Outgoing, Rows};
 use crate::overload::Reservation;
-use crate::status::STOPPED;
+use crate::status::{NO_STREAM_MEMORY, STOPPED};
 
 #[derive(Clone)]
 pub(crate) struct InProcessClient {
@@ -130,6 +130,9 @@ impl WatchedEvents {
 fn refused_or_lost(response: &pb::WatchResponse) -> Result<Option<WatchedEvent>, Status> {
     if response.compact_revision > 0 {
         return Ok(None);
+    }
+    if response.cancel_reason == NO_STREAM_MEMORY.text {
+        return Err(NO_STREAM_MEMORY.into());
     }
     Err(Status::permission_denied(response.cancel_reason.clone()))
 }

@@ -35,8 +35,7 @@ impl Kv for Api {
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let mut reservation = Reservation::for_range(budget);
         let (mut answer, mut deferred) = self.read_range(&sender, &caller, &request, &mut reservation).await?;
-        if matches!(answer, Err(ReadError::Range(RangeError::TooLarge))) {
-            reservation.restart_with_maximum(&sender).await?;
+        while is_too_large(&answer) && reservation.restart_with_more(&sender).await? {
             (answer, deferred) = self.read_range(&sender, &caller, &request, &mut reservation).await?;
         }
         let sizes = deferred.as_ref().map(|rows| rows.sizes());
@@ -46,8 +45,8 @@ impl Kv for Api {
                 sizes.map_or(reservation.used_bytes(), |sizes| sizes.streaming_bytes()),
             )
             .await?;
-        watched.answered(&answer);
         let deferred_bytes = sizes.map_or(0, |sizes| sizes.encoded_bytes);
+        watched.answered_with(&answer, deferred_bytes);
         self.0.usage.record(&sender.client, &key, || {
             answer.as_ref().map_or(0, Message::encoded_len) + deferred_bytes
         });
@@ -79,10 +78,16 @@ impl Kv for Api {
         let caller = self.caller(&credentials).await?;
         let sender = sender.logged_in_as(&caller);
         let bytes = request.encoded_len();
-        let _slot = self.0.overload.request(&sender, bytes).await?;
+        let mut reservation = Reservation::new(budget);
+        if request.prev_kv {
+            let txn = pb::TxnRequest::new(vec![request.clone().into()], Vec::new());
+            Box::pin(self.admit_write(&sender, &caller, &txn, &mut reservation)).await?;
+        }
+        let slot = self.0.overload.request(&sender, bytes).await?;
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let answer = self.member().put(&caller, request).await;
-        let outgoing = reserve_after_write(&sender, Reservation::new(budget), &answer).await?;
+        drop(slot);
+        let outgoing = reserve_after_write(&sender, reservation, &answer).await?;
         watched.answered(&answer);
         self.0.usage.record(&sender.client, &key, || bytes);
         Ok(outgoing.attach(self.respond(answer.map_err(status::write)?)?))
@@ -96,10 +101,16 @@ impl Kv for Api {
         let caller = self.caller(&credentials).await?;
         let sender = sender.logged_in_as(&caller);
         let bytes = request.encoded_len();
-        let _slot = self.0.overload.request(&sender, bytes).await?;
+        let mut reservation = Reservation::new(budget);
+        if request.prev_kv || !request.range_end.is_empty() {
+            let txn = pb::TxnRequest::new(vec![request.clone().into()], Vec::new());
+            Box::pin(self.admit_write(&sender, &caller, &txn, &mut reservation)).await?;
+        }
+        let slot = self.0.overload.request(&sender, bytes).await?;
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let answer = self.member().delete_range(&caller, request).await;
-        let outgoing = reserve_after_write(&sender, Reservation::new(budget), &answer).await?;
+        drop(slot);
+        let outgoing = reserve_after_write(&sender, reservation, &answer).await?;
         watched.answered(&answer);
         self.0.usage.record(&sender.client, &key, || bytes);
         Ok(outgoing.attach(self.respond(answer.map_err(status::write)?)?))
@@ -119,8 +130,12 @@ impl Kv for Api {
                 .await?
                 .map_err(TxnError::from)
         } else {
-            let _slot = self.0.overload.request(&sender, bytes).await?;
+            if self.needs_estimate(&request) {
+                Box::pin(self.admit_write(&sender, &caller, &request, &mut reservation)).await?;
+            }
+            let slot = self.0.overload.request(&sender, bytes).await?;
             let answer = self.member().txn(&caller, request, &mut reservation).await;
+            drop(slot);
             if matches!(answer, Err(TxnError::Read(ReadError::Range(RangeError::TooLarge)))) {
                 return Err(APPLIED_WITHOUT_RESPONSE.into());
             }
@@ -172,12 +187,9 @@ impl Api {
             serializable: true,
             ..request.clone()
         };
-        let slot = self.0.overload.long_read(sender).await?;
-        let (member, caller, mut moved) = (self.member().clone(), caller.clone(), std::mem::take(reservation));
-        let read = async move { (member.range_within(&caller, &request, &mut moved).await, moved) };
-        let (answer, returned) = run_to_completion(slot, Box::pin(read)).await?;
-        *reservation = returned;
-        Ok(answer)
+        let (member, caller) = (self.member().clone(), caller.clone());
+        let read = |mut moved| async move { (member.range_within(&caller, &request, &mut moved).await, moved) };
+        Box::pin(self.read_long(sender, reservation, read)).await
     }
 
     /// If the response does not fit into the memory that is free, this waits for more and reads again.
@@ -190,9 +202,8 @@ impl Api {
     ) -> Result<Result<pb::TxnResponse, ReadError>, Status> {
         let request = Arc::new(request);
         let mut answer = self.read_txn_once(sender, caller, request.clone(), reservation).await?;
-        if matches!(answer, Err(ReadError::Range(RangeError::TooLarge))) {
-            reservation.restart_with_maximum(sender).await?;
-            answer = self.read_txn_once(sender, caller, request, reservation).await?;
+        while is_too_large(&answer) && reservation.restart_with_more(sender).await? {
+            answer = self.read_txn_once(sender, caller, request.clone(), reservation).await?;
         }
         reservation.resize(sender, reservation.used_bytes()).await?;
         Ok(answer)
@@ -215,10 +226,20 @@ impl Api {
         {
             return Ok(Err(error));
         }
+        let (member, caller) = (self.member().clone(), caller.clone());
+        let read = |mut moved| async move { (member.read_txn(&caller, request, &mut moved).await, moved) };
+        self.read_long(sender, reservation, read).await
+    }
+
+    /// Runs a read that keeps its slot and its reservation even if the request is cancelled.
+    async fn read_long<T: Send + 'static, F: Future<Output = (T, Reservation)> + Send + 'static>(
+        &self,
+        sender: &Sender,
+        reservation: &mut Reservation,
+        read: impl FnOnce(Reservation) -> F,
+    ) -> Result<T, Status> {
         let slot = self.0.overload.long_read(sender).await?;
-        let (member, caller, mut moved) = (self.member().clone(), caller.clone(), std::mem::take(reservation));
-        let read = async move { (member.read_txn(&caller, request, &mut moved).await, moved) };
-        let (answer, returned) = run_to_completion(slot, read).await?;
+        let (answer, returned) = run_to_completion(slot, read(std::mem::take(reservation))).await?;
         *reservation = returned;
         Ok(answer)
     }
@@ -237,7 +258,11 @@ impl Api {
     }
 }
 
-/// Waits until the response to a write may be encoded. The caller holds its slot meanwhile, which slows further writes.
+fn is_too_large<T>(answer: &Result<T, ReadError>) -> bool {
+    matches!(answer, Err(ReadError::Range(RangeError::TooLarge)))
+}
+
+/// Waits until the response to a write may be encoded. Release the slot first: others hold memory while they wait for one.
 async fn reserve_after_write<E>(
     sender: &Sender,
     mut reservation: Reservation,
@@ -245,7 +270,7 @@ async fn reserve_after_write<E>(
 ) -> Result<Outgoing, Status> {
     let bytes = answer.as_ref().map_or(0, Message::encoded_len);
     reservation
-        .resize(sender, bytes)
+        .resize_existing(sender, bytes, bytes)
         .await
         .map_err(|_| APPLIED_WITHOUT_RESPONSE)?;
     Ok(Outgoing {

@@ -12,6 +12,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::GrpcResult;
 use crate::Api;
 use crate::caller::stream_credentials;
+use crate::overload::Sender;
 use crate::status::{self, STOPPED};
 
 /// Maximum number of concurrent keepalives per stream. They share one confirmation of leadership, which takes a round
@@ -28,6 +29,8 @@ impl Lease for Api {
 
     async fn lease_revoke(&self, request: Request<pb::LeaseRevokeRequest>) -> GrpcResult<pb::LeaseRevokeResponse> {
         let caller = self.caller(&self.credentials(&request)).await?;
+        let sender = Sender::of(request.extensions()).logged_in_as(&caller);
+        self.admit_revocation(&sender, &caller, request.get_ref().id).await?;
         let revoked = self.member().revoke(&caller, request.into_inner()).await;
         self.respond(revoked.map_err(status::lease)?)
     }

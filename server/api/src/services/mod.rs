@@ -18,3 +18,5 @@ use tonic::{Response, Status};
 
 /// The result of a unary method.
 type GrpcResult<T> = Result<Response<T>, Status>;
+
+pub(crate) use watch::WatchBody;

@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
+use futures::future::Fuse;
+use futures::{FutureExt, Stream, StreamExt};
 use prost::Message;
 use taffrail_member::watch::{INVALID_WATCH_ID, WatchError, WatchItem, WatchSpec, WatchStream, WatcherGuard};
 use taffrail_member::{Credentials, InvalidToken, KeyRange, LogRateLimit};
@@ -13,22 +14,48 @@ use taffrail_proto::EventFilter;
 use taffrail_proto::etcdserverpb::watch_request::RequestUnion;
 use taffrail_proto::etcdserverpb::watch_server::Watch;
 use taffrail_proto::{etcdserverpb as pb, mvccpb};
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::Instant;
+use tonic::body::Body;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::GrpcResult;
 use crate::caller::stream_credentials;
-use crate::overload::{ClientId, client_of};
-use crate::status::{self, AUTH_OLD_REVISION, COMPACTED, INVALID_AUTH_TOKEN, STOPPED, USER_EMPTY, WireError};
-use crate::{Api, GRPC_OVERHEAD_BYTES};
+use crate::overload::{ClientId, ConnectionBudget, Reservation, client_of};
+use crate::status::{
+    self, AUTH_OLD_REVISION, COMPACTED, INVALID_AUTH_TOKEN, NO_STREAM_MEMORY, STOPPED, USER_EMPTY, WireError,
+};
+use crate::{Api, GRPC_OVERHEAD_BYTES, unsent};
+
+/// The memory of an idle stream, and of a watcher besides its keys.
+const STREAM_BYTES: usize = 12 << 10;
+const WATCHER_BYTES: usize = 768;
 
 #[tonic::async_trait]
 impl Watch for Api {
     type WatchStream = WatchResponses;
 
     async fn watch(&self, request: Request<Streaming<pb::WatchRequest>>) -> GrpcResult<WatchResponses> {
-        Ok(Response::new(self.start_watch(request)))
+        let body = WatchBody(Mutex::new(unsent::watch_body(self.start_watch(request))));
+        let mut response = Response::new(futures::stream::empty().boxed());
+        response.extensions_mut().insert(Arc::new(body));
+        Ok(response)
+    }
+}
+
+/// Travels past tonic's encoder in the extensions of a response.
+pub(crate) struct WatchBody(Mutex<Body>);
+
+impl WatchBody {
+    pub fn install(mut response: axum::http::Response<Body>) -> axum::http::Response<Body> {
+        if let Some(body) = response
+            .extensions_mut()
+            .remove::<Arc<Self>>()
+            .and_then(Arc::into_inner)
+        {
+            *response.body_mut() = body.0.into_inner().expect("it is never locked");
+        }
+        response
     }
 }
 
@@ -40,8 +67,14 @@ impl Api {
         &self,
         request: Request<impl Stream<Item = Result<pb::WatchRequest, Status>> + Send + Unpin + 'static>,
     ) -> WatchResponses {
-        let stream = Arc::new(self.member().watch_stream());
+        let budget = self.0.overload.budget_of(request.extensions());
+        let mut reservation = Reservation::new(budget.clone());
+        if let Err(refusal) = reservation.hold_for_stream(STREAM_BYTES) {
+            return futures::stream::iter([Err(refusal.into())]).boxed();
+        }
+        let stream = Arc::new(self.member().watch_stream().with_account(budget.watches().clone()));
         let owner = StreamOwner {
+            budget,
             client: client_of(&request),
             credentials: stream_credentials(&request),
         };
@@ -52,6 +85,8 @@ impl Api {
             api: self.clone(),
             stream,
             reader: reader.abort_handle(),
+            reader_result: reader.fuse(),
+            _reservation: reservation,
             ready: VecDeque::new(),
         };
         Box::pin(futures::stream::unfold(responses, ResponseStream::next))
@@ -60,6 +95,7 @@ impl Api {
 
 /// The owner of a stream.
 struct StreamOwner {
+    budget: ConnectionBudget,
     client: ClientId,
     credentials: Credentials,
 }
@@ -67,14 +103,20 @@ struct StreamOwner {
 /// Limits how often requests without content are logged.
 static EMPTY_REQUESTS: LogRateLimit = LogRateLimit::new();
 
-/// Runs until the client disconnects. The end of its requests does not end its watches.
+/// Runs until the client disconnects. The end of its requests does not end its watches. Fails if there is no memory
+/// for a request.
 async fn read_requests(
     api: Api,
     owner: StreamOwner,
     stream: Arc<WatchStream>,
     mut requests: impl Stream<Item = Result<pb::WatchRequest, Status>> + Unpin,
-) {
-    while let Some(Ok(request)) = requests.next().await {
+) -> Result<(), WireError> {
+    loop {
+        let request = match requests.next().await {
+            Some(Ok(request)) => request,
+            Some(Err(status)) if status.message() == NO_STREAM_MEMORY.text => return Err(NO_STREAM_MEMORY),
+            _ => return Ok(()),
+        };
         api.0.grpc_metrics.received("/etcdserverpb.Watch/Watch");
         stream.ready().await;
         match request.request_union {
@@ -93,12 +135,17 @@ impl Api {
         if create.key.is_empty() {
             create.key = Bytes::from_static(b"\0");
         }
+        let mut reservation = Reservation::new(owner.budget.clone());
+        if let Err(refusal) = reservation.hold_for_stream(WATCHER_BYTES + create.key.len() + create.range_end.len()) {
+            return stream.refuse(refusal.text);
+        }
+        let guard = |key| Arc::new((self.0.watchers.acquire(&owner.client, key), reservation));
         if create.start_revision < 0 {
             return stream.refuse(COMPACTED.text);
         }
         match self.permit_watch(&owner.credentials, &create).await {
             Err(refusal) => stream.refuse(refusal_reason(refusal)),
-            Ok(()) => open(stream, self.0.watchers.acquire(&owner.client, &create.key), create),
+            Ok(()) => open(stream, guard(&create.key), create),
         }
     }
 
@@ -125,7 +172,11 @@ fn refusal_reason(refusal: WireError) -> &'static str {
 fn open(stream: &WatchStream, counted: Arc<dyn Send + Sync>, create: pb::WatchCreateRequest) {
     stream.create(WatchSpec {
         filter: EventFilter::of(&create),
-        range: KeyRange::new(create.key, create.range_end),
+        // Copied, because slices would keep the receive buffer in memory.
+        range: KeyRange::new(
+            Bytes::copy_from_slice(&create.key),
+            Bytes::copy_from_slice(&create.range_end),
+        ),
         start_revision: create.start_revision,
         watch_id: create.watch_id,
         progress_notify: create.progress_notify,
@@ -151,6 +202,8 @@ struct ResponseStream {
     api: Api,
     stream: Arc<WatchStream>,
     reader: AbortHandle,
+    reader_result: Fuse<JoinHandle<Result<(), WireError>>>,
+    _reservation: Reservation,
     /// When progress notifications are next due.
     tick: Instant,
     /// Remaining fragments of the last message.
@@ -162,10 +215,12 @@ impl ResponseStream {
         if let Some(response) = self.ready.pop_front() {
             return Some((Ok(response), self));
         }
-        let response = match self.stream.next(&mut self.tick).await {
-            Ok(item) => Ok(self.response(item)),
-            Err(error) => Err(ended(error)),
+        let item = tokio::select! {
+            biased;
+            item = self.stream.next(&mut self.tick) => item.map_err(ended),
+            Ok(Err(refusal)) = &mut self.reader_result => Err(refusal.into()),
         };
+        let response = item.map(|item| self.response(item));
         Some((response, self))
     }
 

@@ -15,7 +15,7 @@ use super::hub::Hub;
 use super::index::Index;
 use super::stream::{WatchQueue, WatchStream};
 use super::{WATCHERS_PER_LOCK, WatchItem};
-use super::{Watcher, WatcherPosition};
+use super::{Watcher, WatcherPosition, event_bytes};
 
 /// Maximum number of watchers per pass. Those furthest behind come first.
 const LAGGARDS_MAX: usize = 2_048;
@@ -82,6 +82,7 @@ impl WatchStream {
         let (store, hub) = (self.store.clone(), Arc::clone(&self.hub));
         tokio::spawn(async move {
             let permit = Arc::clone(&hub.history_reads).acquire_owned().await;
+            hub.memory.queued.room().await;
             // Another read may have served this stream, too.
             if !hub.waiting().is_empty() {
                 tokio::task::spawn_blocking(move || {
@@ -195,6 +196,11 @@ impl<'a> CatchUpPass<'a> {
     }
 
     fn deliver(mut self, mut batch: HistoryBatch) {
+        let bytes = batch.events.iter().map(|event| event_bytes(event)).sum();
+        // Without memory the watchers stay where they are, and their streams try again.
+        let Some(charge) = self.hub.memory.queued.try_charge(bytes) else {
+            return;
+        };
         self.share(&mut batch);
         for laggards in self.laggards.chunks_mut(WATCHERS_PER_LOCK) {
             // Hold the hub's lock, so that no revision is lost between history and live events.
@@ -205,7 +211,10 @@ impl<'a> CatchUpPass<'a> {
                     continue;
                 }
                 if !share.is_empty() {
-                    state.push(watcher.events(batch.revision, std::mem::take(share)));
+                    state.push_charged(
+                        watcher.events(batch.revision, std::mem::take(share)),
+                        Some(charge.clone()),
+                    );
                     state.notified_since_tick(watcher.watch_id);
                 }
                 let next = batch.next.max(*next);

@@ -1,5 +1,6 @@
 //! Delivers every applied revision to the live watchers of its keys.
 
+use std::cell::LazyCell;
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,6 +12,7 @@ use tokio::sync::{Semaphore, watch};
 use super::Watcher;
 use super::catchup::WaitingStream;
 use super::index::Index;
+use super::memory::WatchMemory;
 use super::recent::{RecentRevisions, RevisionEvents};
 use crate::metrics::MemberMetrics;
 
@@ -29,6 +31,7 @@ pub(crate) struct Hub {
     pub(super) history_reads: Arc<Semaphore>,
     /// Streams whose watchers need history.
     waiting: Mutex<VecDeque<WaitingStream>>,
+    pub(super) memory: Arc<WatchMemory>,
     pub(super) metrics: Arc<MemberMetrics>,
 }
 
@@ -56,6 +59,7 @@ impl Hub {
             closed: watch::Sender::new(false),
             history_reads: Arc::new(Semaphore::new(cores)),
             waiting: Mutex::default(),
+            memory: Arc::default(),
             metrics,
         }
     }
@@ -80,7 +84,7 @@ impl Hub {
             live.revision = live.revision.max(applied.revision);
             let events = std::mem::take(&mut applied.events);
             if let Some(revision) = events.first().and_then(revision_of) {
-                live.dispatch(Arc::new(RevisionEvents::new(revision, events)));
+                live.dispatch(Arc::new(RevisionEvents::new(revision, events)), &self.memory);
             }
         }
     }
@@ -133,12 +137,17 @@ impl Hub {
 }
 
 impl LiveWatchers {
-    fn dispatch(&mut self, change: Arc<RevisionEvents>) {
+    fn dispatch(&mut self, change: Arc<RevisionEvents>, memory: &WatchMemory) {
+        let charge = LazyCell::new(|| memory.queued.try_charge(change.bytes));
         for (watcher, events) in self.wanted(&change) {
-            if !watcher.stream.deliver(&watcher, change.revision, events) {
+            if !watcher
+                .stream
+                .deliver(&watcher, change.revision, events, charge.as_ref())
+            {
                 self.index.remove(&watcher);
             }
         }
+        drop(charge);
         self.recent.push(change);
     }
 

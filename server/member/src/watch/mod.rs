@@ -3,13 +3,15 @@
 //! A watcher is *live* (the [`Hub`] delivers each revision as it is applied) or *behind* (its stream reads history for
 //! it). Each stream has a bounded queue. If the events of a live watcher do not fit, the watcher falls behind and gets
 //! nothing more until its client reads. So a stalled client costs only the memory of its queue, loses no events, and
-//! slows down nobody else. Watchers catch up while the client reads.
+//! slows down nobody else, unless all streams together exhaust the [`WatchMemory`]. Watchers catch up while the client
+//! reads.
 //!
 //! Lock order: the hub's lock first, then a stream's.
 
 mod catchup;
 mod hub;
 mod index;
+mod memory;
 mod recent;
 mod stream;
 
@@ -24,6 +26,7 @@ use crate::KeyRange;
 use stream::WatchQueue;
 
 pub(crate) use hub::Hub;
+pub use memory::{Unsent, WatchAccount, WatchMemory};
 pub use stream::WatchStream;
 
 /// A client's request to create a watch.

@@ -11,7 +11,7 @@ use super::event_bytes;
 pub(super) struct RevisionEvents {
     pub revision: i64,
     pub events: Vec<Arc<Event>>,
-    bytes: usize,
+    pub bytes: usize,
 }
 
 impl RevisionEvents {

@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::hub::{Hub, LiveWatchers};
+use super::memory::{Charge, WatchAccount, WatchMemory};
 use super::{INVALID_WATCH_ID, WATCHERS_PER_LOCK, WatchError, WatchItem, WatchSpec};
 use super::{Watcher, WatcherPosition, event_bytes};
 use crate::Member;
@@ -26,6 +27,15 @@ pub struct WatchStream {
     pub(super) hub: Arc<Hub>,
     pub(super) queue: Arc<WatchQueue>,
     progress_interval: Duration,
+    account: Arc<WatchAccount>,
+}
+
+/// The result of looking at a stream's queue.
+enum Taken {
+    Item(WatchItem),
+    /// There is no memory to encode the next message, which has this size.
+    Blocked(usize),
+    Nothing,
 }
 
 /// The queue between the apply thread and the client.
@@ -40,7 +50,7 @@ pub(super) struct WatchQueue {
 
 pub(super) struct WatchQueueState {
     metrics: Arc<MemberMetrics>,
-    items: VecDeque<(WatchItem, usize)>,
+    items: VecDeque<(WatchItem, usize, Option<Arc<Charge>>)>,
     bytes: usize,
     pub watchers: BTreeMap<i64, WatcherEntry>,
     next_watch_id: i64,
@@ -85,10 +95,16 @@ impl WatchQueue {
     }
 
     /// Queues the events of one revision for a live watcher. Returns false if the watcher must be removed from the hub:
-    /// the queue is full, and the watcher falls behind at this revision.
-    pub fn deliver(&self, watcher: &Watcher, revision: i64, events: Vec<Arc<Event>>) -> bool {
+    /// the queue is full or there is no `charge` for the events, and the watcher falls behind at this revision.
+    pub fn deliver(
+        &self,
+        watcher: &Watcher,
+        revision: i64,
+        events: Vec<Arc<Event>>,
+        charge: Option<&Arc<Charge>>,
+    ) -> bool {
         let mut state = self.lock();
-        let full = state.bytes > self.bytes_max;
+        let full = state.bytes > self.bytes_max || charge.is_none();
         let Some(held) = state.watchers.get_mut(&watcher.watch_id) else {
             return false;
         };
@@ -102,7 +118,7 @@ impl WatchQueue {
             WatcherPosition::LiveWatchers { .. } => held.notified_since_tick = true,
             _ => return false,
         }
-        state.push(watcher.events(revision, events));
+        state.push_charged(watcher.events(revision, events), charge.cloned());
         drop(state);
         self.wake.notify_one();
         true
@@ -154,14 +170,18 @@ impl WatchQueue {
 
 impl WatchQueueState {
     pub fn push(&mut self, item: WatchItem) {
+        self.push_charged(item, None);
+    }
+
+    pub fn push_charged(&mut self, item: WatchItem, charge: Option<Arc<Charge>>) {
         let bytes = item_bytes(&item);
         self.metrics.events_pending.inc_by(events_in(&item));
         self.bytes += bytes;
-        self.items.push_back((item, bytes));
+        self.items.push_back((item, bytes, charge));
     }
 
     fn pop(&mut self) -> Option<WatchItem> {
-        let (item, bytes) = self.items.pop_front()?;
+        let (item, bytes, _charge) = self.items.pop_front()?;
         self.bytes -= bytes;
         self.metrics.events_pending.inc_by(-events_in(&item));
         Some(item)
@@ -260,6 +280,10 @@ fn item_bytes(item: &WatchItem) -> usize {
 }
 
 impl Member {
+    pub fn watch_memory(&self) -> &Arc<WatchMemory> {
+        &self.0.listener.hub.memory
+    }
+
     pub fn watch_stream(&self) -> WatchStream {
         WatchStream::new(
             self.0.store.clone(),
@@ -275,10 +299,17 @@ impl WatchStream {
         hub.metrics.watch_streams.inc();
         WatchStream {
             queue: Arc::new(WatchQueue::new(queue_bytes_max, Arc::clone(&hub.metrics))),
+            account: hub.memory.account(),
             store,
             hub,
             progress_interval,
         }
+    }
+
+    /// Sets the account to which the caller charges the messages that it has taken and not sent yet.
+    pub fn with_account(mut self, account: Arc<WatchAccount>) -> Self {
+        self.account = account;
+        self
     }
 
     /// Returns the memory size of the queued messages in bytes.
@@ -427,20 +458,29 @@ impl WatchStream {
     pub async fn next(&self, tick: &mut Instant) -> Result<WatchItem, WatchError> {
         loop {
             let wake = self.queue.wake.notified();
-            let (item, needs_history) = self.take()?;
-            if needs_history {
+            let (taken, needs_history) = self.take()?;
+            let catches_up = needs_history && !self.hub.memory.queued.is_full();
+            if catches_up {
                 self.catch_up();
             }
-            if let Some(item) = item {
+            if let Taken::Item(item) = taken {
                 self.queue.room.notify_waiters();
                 return Ok(item);
             }
             if self.hub.is_closed() {
                 return Err(WatchError::Stopped);
             }
-            if needs_history {
+            if let Taken::Blocked(bytes) = taken {
+                // Boxed, so that idle streams stay small.
+                Box::pin(self.wait_for_room(bytes)).await;
+            } else if catches_up {
                 // Catching up through the events in memory may take long, so let other tasks run.
                 tokio::task::yield_now().await;
+            } else if needs_history {
+                let room = async {
+                    tokio::select! { biased; () = wake => {}, () = self.hub.memory.queued.room() => {} }
+                };
+                Box::pin(self.wait_for_work(room, tick)).await;
             } else {
                 self.wait_for_work(wake, tick).await;
             }
@@ -448,14 +488,23 @@ impl WatchStream {
     }
 
     /// Returns the next message, and whether the queue has room for more history.
-    fn take(&self) -> Result<(Option<WatchItem>, bool), StoreFailure> {
+    fn take(&self) -> Result<(Taken, bool), StoreFailure> {
         let mut state = self.queue.lock();
         if let Some(failure) = state.failure.take() {
             return Err(failure);
         }
-        let item = state.pop();
+        if let Some((_, bytes, _)) = state.items.front()
+            && !self.account.has_room(*bytes)
+        {
+            return Ok((Taken::Blocked(*bytes), false));
+        }
+        let item = state.pop().map_or(Taken::Nothing, Taken::Item);
         let has_room = state.bytes <= self.queue.bytes_max / 2;
         Ok((item, has_room && !state.reading && !state.behind.is_empty()))
+    }
+
+    async fn wait_for_room(&self, bytes: usize) {
+        tokio::select! { biased; () = self.account.room(bytes) => {}, () = self.hub.closed() => {} }
     }
 
     async fn wait_for_work(&self, wake: impl Future<Output = ()>, tick: &mut Instant) {

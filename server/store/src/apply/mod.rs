@@ -11,6 +11,7 @@ mod attributes;
 mod auth;
 mod authorize;
 mod compare;
+mod cost;
 mod kv;
 mod lease;
 mod txn;
@@ -29,6 +30,7 @@ use crate::schema::{installed, membership};
 use crate::store::Shared;
 use crate::{Applied, ApplyError, ApplyResult, Content, Entry, Position, Response, StoreFailure};
 
+pub use cost::{WriteCost, WrittenKeys};
 pub(crate) use txn::read_txn;
 pub use txn_reads::UnreadTxn;
 
@@ -57,24 +59,36 @@ impl Applier {
     /// Applies entries in order in one engine batch, without an fsync. After a failure the store must be reopened,
     /// because memory and disk may differ.
     pub fn apply(&mut self, entries: &[Entry]) -> Result<Vec<Applied>, StoreFailure> {
-        self.apply_timed(entries, &mut |_, _| {})
+        self.apply_timed(entries, usize::MAX, &mut |_, _| {})
     }
 
     /// Like [`Applier::apply`], but calls `after_each` after each entry is evaluated and before the batch is committed.
     /// Callers use it to measure how long each entry takes, because the store has no clock.
+    ///
+    /// The batch ends early once its entries have replaced more than `replaced_bytes_max`, because small entries can
+    /// replace large values. The entries without a result must then be applied by another call.
     pub fn apply_timed(
         &mut self,
         entries: &[Entry],
+        replaced_bytes_max: usize,
         after_each: &mut dyn FnMut(&Entry, &Applied),
     ) -> Result<Vec<Applied>, StoreFailure> {
         self.begin()?;
         self.writer.swap_recent();
         // Answers are large: `collect` would move them each time the list grows.
         let mut applied = Vec::with_capacity(entries.len());
+        let mut replaced_bytes = 0;
         for entry in entries {
             let done = self.apply_entry(entry)?;
             after_each(entry, &done);
+            let replaced = done.events.iter().filter_map(|event| event.prev_kv.as_ref());
+            replaced_bytes += replaced
+                .map(|kv| cost::replaced_bytes(kv.key.len(), kv.value.len()))
+                .sum::<usize>();
             applied.push(done);
+            if replaced_bytes > replaced_bytes_max {
+                break;
+            }
         }
         self.writer.commit()?;
         self.writer.swap_recent();
