@@ -266,7 +266,8 @@ async fn many_watch_streams_receive_large_events_in_bounded_memory() {
         stream
     };
     let mut streams = join_all((0..120).map(receive)).await;
-    member.put(put("k", vec![8; 1 << 20])).await;
+    // On another connection, because the unread events fill the window of this one.
+    Client::new(member.address()).put(put("k", vec![8; 1 << 20])).await;
     assert_eq!(
         join_all(streams.iter_mut().map(|stream| stream.revisions(1))).await,
         [[3]; 120]
