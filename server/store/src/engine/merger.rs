@@ -285,6 +285,10 @@ impl Shared {
         if !totals.is_due(stale_bytes_max(totals)) {
             return Ok(Plan::Done);
         }
+        // Even deleting files needs space for a new manifest.
+        if self.gate.disk()?.check_room(0).is_err() {
+            return Ok(Plan::NoRoom);
+        }
         let mut survey = garbage::survey(values)?;
         if !survey.has_unused_files {
             survey.movable.retain(|file| file.id <= newest_file);
