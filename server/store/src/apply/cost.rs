@@ -89,15 +89,15 @@ impl View {
         let mut cost = WriteCost::default();
         for write in writes {
             let write = write?;
-            for row in self.current().scan(&KeyRange::new(&write.key, &write.range_end)) {
-                let (key, record) = row?;
+            for row in self.current().heads(&KeyRange::new(&write.key, &write.range_end)) {
+                let (key, head) = row?;
                 let returned = if write.prev_kv {
-                    RETURNED_ROW_BYTES + key.len() + record.value_len()
+                    RETURNED_ROW_BYTES + key.len() + head.value_len()
                 } else {
                     0
                 };
                 cost.response_bytes += returned;
-                cost.total_bytes += replaced_bytes(key.len(), record.value_len()) + returned;
+                cost.total_bytes += replaced_bytes(key.len(), head.value_len()) + returned;
                 if cost.total_bytes > bytes_max {
                     return Ok(cost);
                 }
