@@ -8,9 +8,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// Larger writes are sent at once.
 const BUFFER_BYTES_MAX: usize = 16 << 10;
+/// Holds several full HTTP/2 frames, each of which would otherwise take a system call and two TLS records. rustls
+/// accepts this much at once.
+const LARGE_BUFFER_BYTES: usize = 64 << 10;
+/// Only so many connections have a large buffer at a time, because one whose client does not read keeps it.
+static LARGE_BUFFERS: Semaphore = Semaphore::const_new(64);
 /// A larger buffer is freed when it is empty, because there may be thousands of idle connections.
 const BUFFER_KEPT_BYTES: usize = 1 << 10;
 
@@ -21,6 +26,7 @@ pub(super) struct BufferedStream<S>(Arc<Mutex<Buffered<S>>>);
 struct Buffered<S> {
     stream: S,
     unsent: Vec<u8>,
+    large: Option<SemaphorePermit<'static>>,
     /// Reported by the next write or flush.
     failure: Option<io::Error>,
 }
@@ -36,6 +42,7 @@ impl<S: AsyncWrite + Unpin> BufferedStream<S> {
         BufferedStream(Arc::new(Mutex::new(Buffered {
             stream,
             unsent: Vec::new(),
+            large: None,
             failure: None,
         })))
     }
@@ -48,7 +55,12 @@ impl<S: AsyncWrite + Unpin> BufferedStream<S> {
                 stream.failure = Some(error);
                 false
             }
-            _ => true,
+            Poll::Ready(Ok(())) => {
+                stream.unsent.shrink_to(BUFFER_KEPT_BYTES);
+                stream.large = None;
+                true
+            }
+            Poll::Pending => true,
         }
     }
 }
@@ -74,8 +86,16 @@ impl<S: AsyncWrite + Unpin> Buffered<S> {
             }
         }
         self.unsent.clear();
-        self.unsent.shrink_to(BUFFER_KEPT_BYTES);
         Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    /// Larger writes are sent at once.
+    fn bytes_max(&self) -> usize {
+        if self.large.is_some() {
+            LARGE_BUFFER_BYTES
+        } else {
+            BUFFER_BYTES_MAX
+        }
     }
 
     /// Succeeds if `bytes` more fit into the buffer, or it is empty.
@@ -83,7 +103,14 @@ impl<S: AsyncWrite + Unpin> Buffered<S> {
         if let Some(error) = self.failure.take() {
             return Poll::Ready(Err(error));
         }
-        if self.unsent.len() + bytes <= BUFFER_BYTES_MAX {
+        if self.large.is_none()
+            && self.unsent.len() + bytes > BUFFER_BYTES_MAX
+            && let Ok(permit) = LARGE_BUFFERS.try_acquire()
+        {
+            self.large = Some(permit);
+            self.unsent.reserve_exact(LARGE_BUFFER_BYTES - self.unsent.len());
+        }
+        if self.unsent.len() + bytes <= self.bytes_max() {
             return Poll::Ready(Ok(()));
         }
         self.poll_send(cx)
@@ -109,7 +136,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for BufferedStream<S> {
         let mut stream = self.lock();
         let bytes = slices.iter().map(|slice| slice.len()).sum();
         ready!(stream.poll_room(bytes, cx))?;
-        if bytes > BUFFER_BYTES_MAX {
+        if bytes > stream.bytes_max() {
             return Pin::new(&mut stream.stream).poll_write_vectored(cx, slices);
         }
         slices.iter().for_each(|slice| stream.unsent.extend_from_slice(slice));
@@ -155,7 +182,7 @@ mod tests {
     #[tokio::test]
     async fn large_writes_follow_what_was_written_before() {
         let (near, mut far) = tokio::io::duplex(100);
-        let large = vec![b'x'; 3 * BUFFER_BYTES_MAX];
+        let large = vec![b'x'; 3 * LARGE_BUFFER_BYTES];
         let writing = async {
             let mut stream = BufferedStream::new(near);
             stream.write_all(b"small").await.unwrap();
