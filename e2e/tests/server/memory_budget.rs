@@ -8,7 +8,9 @@ use taffrail_e2e::requests::{
 use taffrail_e2e::{Client, Member, process, wait};
 use taffrail_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use taffrail_proto::etcdserverpb::watch_request::RequestUnion;
-use taffrail_proto::etcdserverpb::{LeaseRevokeRequest, PutRequest, RangeRequest, WatchCreateRequest};
+use taffrail_proto::etcdserverpb::{
+    LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest, RangeRequest, WatchCreateRequest,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tonic::Code;
@@ -199,7 +201,7 @@ async fn a_write_that_replaces_too_much_is_refused_and_works_in_parts() {
         member
             .put(PutRequest {
                 lease: 1,
-                ..put(key(number), vec![7; 1 << 20])
+                ..put(key(number), vec![7; 1 << 19])
             })
             .await;
     }
@@ -221,6 +223,57 @@ async fn a_write_that_replaces_too_much_is_refused_and_works_in_parts() {
     assert_eq!(half.into_inner().deleted, 6);
     member.lease().lease_revoke(LeaseRevokeRequest { id: 1 }).await.unwrap();
     assert_eq!(member.range(everything()).await.count, 0);
+}
+
+#[tokio::test]
+async fn a_lease_with_too_much_data_expires_after_a_part_is_deleted() {
+    let member = small_member().await;
+    member.lease().lease_grant(grant(5, 1)).await.unwrap();
+    for number in 0..17 {
+        let renewal = futures::stream::iter([LeaseKeepAliveRequest { id: 1 }]);
+        let _renewing = member.lease().lease_keep_alive(renewal).await.unwrap();
+        member
+            .put(PutRequest {
+                lease: 1,
+                ..put(key(number), vec![7; 1 << 20])
+            })
+            .await;
+    }
+    wait::until("a message", async || {
+        member.log().contains("its keys do not fit into memory")
+    })
+    .await;
+    let part = member.kv().delete_range(delete_range("k", key(3))).await.unwrap();
+    assert_eq!(part.into_inner().deleted, 3);
+    wait::until("the expiry", async || member.range(get(key(16))).await.count == 0).await;
+}
+
+#[tokio::test]
+async fn a_large_deletion_is_not_encoded_for_all_watchers_at_once() {
+    let member = small_member().await;
+    for number in 0..3 {
+        member.put(put(key(number), vec![7; 1 << 20])).await;
+    }
+    let mut streams = Vec::new();
+    for _ in 0..60 {
+        let mut stream = Client::new(member.address()).watch().await;
+        stream
+            .create(WatchCreateRequest {
+                prev_kv: true,
+                range_end: "l".into(),
+                ..watch("k", 0)
+            })
+            .await;
+        streams.push(stream);
+    }
+    let before = peak_mib(&member);
+    member.kv().delete_range(delete_range("k", "l")).await.unwrap();
+    assert_eq!(
+        join_all(streams.iter_mut().map(|stream| stream.revisions(3))).await,
+        [[5; 3]; 60]
+    );
+    let grown = peak_mib(&member) - before;
+    assert!(grown < 64.0, "{grown} MiB");
 }
 
 #[tokio::test]

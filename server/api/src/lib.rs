@@ -95,6 +95,7 @@ pub(crate) struct Inner {
 
 impl Api {
     pub fn new(member: Member, config: ApiConfig, metrics: Arc<Metrics>, tracer: Option<Arc<Tracer>>) -> Self {
+        member.limit_write_cost(config.overload.budget_bytes / 2);
         Api(Arc::new(Inner {
             slow: slow_log::SlowCallLog::new(config.warning_unary_request_duration),
             defragmenting: health::Defragmenting::default(),

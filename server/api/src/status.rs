@@ -59,6 +59,7 @@ refusals! {
     RESPONSE_TOO_LARGE: ResourceExhausted, "response is too large for the member's memory; use a limit, or an unsorted range outside of a transaction";
     APPLIED_WITHOUT_RESPONSE: DeadlineExceeded, "request was applied, but there is no memory for its response";
     WRITE_TOO_LARGE: ResourceExhausted, "request deletes or overwrites too much data for the member's memory; nothing was changed. Delete or write the keys in several smaller requests";
+    NO_SPACE_FOR_DELETION: ResourceExhausted, "the disk has no space for the history of this deletion; nothing was changed. Compact and delete fewer keys at a time, or enlarge the volume";
     NO_STREAM_MEMORY: ResourceExhausted, "too many watchers and streams for the member's memory; close some, or give the member more memory";
     ROOT_USER_NOT_EXIST: FailedPrecondition, "root user does not exist";
     ROOT_ROLE_NOT_EXIST: FailedPrecondition, "root user does not have root role";

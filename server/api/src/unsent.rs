@@ -30,13 +30,14 @@ const FRAME_BYTES: usize = 256;
 /// Encodes the responses of a watch stream. tonic would keep the buffer of the largest one until the stream ends.
 pub(crate) fn watch_body(
     mut responses: impl Stream<Item = Result<WatchResponse, Status>> + Send + Unpin + 'static,
+    account: Arc<WatchAccount>,
 ) -> Body {
     let (mut status, mut has_ended) = (None, false);
     Body::new(StreamBody::new(stream::poll_fn(move |cx: &mut Context<'_>| {
         if has_ended {
             return Poll::Ready(None);
         }
-        let (mut batch, mut is_fragment) = (BytesMut::new(), false);
+        let (mut batch, mut is_fragment, mut encoding) = (BytesMut::new(), false, Vec::new());
         // The remaining fragments of a response have left the queue, so they must be charged with the first.
         while status.is_none()
             && (batch.len() < BATCH_BYTES || is_fragment)
@@ -45,7 +46,10 @@ pub(crate) fn watch_body(
             match next.unwrap_or_else(|| Err(Status::ok(""))) {
                 Ok(response) => {
                     is_fragment = response.fragment;
-                    run_encoding(response.encoded_len(), || frame::put(&mut batch, &response));
+                    let bytes = response.encoded_len();
+                    // Other streams run while a large response is encoded, and must see that its memory is taken.
+                    encoding.extend((bytes > BATCH_BYTES).then(|| account.reserve(bytes)));
+                    run_encoding(bytes, || frame::put(&mut batch, &response));
                 }
                 Err(end) => status = Some(end),
             }

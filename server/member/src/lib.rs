@@ -58,6 +58,7 @@ pub use error::{
 pub use ids::{cluster_id, member_id};
 pub use lease::LeaseTtl;
 pub use log_rate_limit::LogRateLimit;
+pub use maintenance::DiskReservation;
 pub use maintenance::corruption::InitialCheckError;
 pub use membership::MemberInfo;
 pub use metrics::{ErrorCounts, MemberMetrics};

@@ -323,6 +323,11 @@ impl Store {
         engine.check_disk()
     }
 
+    /// Returns the disk space that is left for the history of deletions.
+    pub fn deletion_room_bytes(&self) -> Result<u64, StoreFailure> {
+        self.shared.newest().engine.deletion_room_bytes()
+    }
+
     /// Returns a handle that does not keep the store open.
     pub fn downgrade(&self) -> WeakStore {
         WeakStore(Arc::downgrade(&self.shared))

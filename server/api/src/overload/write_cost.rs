@@ -2,20 +2,18 @@
 //!
 //! Nothing is read for a caller without the permission: applying refuses its write, and it must not learn about sizes.
 
-use taffrail_member::{Caller, StoreFailure, View, WriteCost, WrittenKeys};
+use taffrail_member::{Caller, DiskReservation, StoreFailure, View, WriteCost, WrittenKeys};
 use taffrail_proto::etcdserverpb::TxnRequest;
+use taffrail_proto::etcdserverpb::request_op::Request;
 use tonic::Status;
 
 use super::{Reservation, Sender};
 use crate::Api;
-use crate::status::{self, TOO_MANY_REQUESTS, WRITE_TOO_LARGE};
+use crate::status::{self, NO_SPACE_FOR_DELETION, TOO_MANY_REQUESTS, WRITE_TOO_LARGE};
 
 impl Api {
-    fn write_bytes_max(&self) -> usize {
-        self.0.config.overload.budget_bytes / 2
-    }
-
-    /// Returns false for writes of a few single keys without `prev_kv`, such as those of Kubernetes.
+    /// Returns false for writes of a few single keys without `prev_kv`, such as those of Kubernetes, unless the disk
+    /// is nearly full.
     pub(crate) fn needs_estimate(&self, txn: &TxnRequest) -> bool {
         let (mut writes, mut has_range, mut has_prev_kv) = (0_usize, false, false);
         WrittenKeys::visit(txn, &mut |_, range_end, prev_kv| {
@@ -23,8 +21,10 @@ impl Api {
             has_range |= !range_end.is_empty();
             has_prev_kv |= prev_kv;
         });
-        let has_many = writes > 1 && writes.saturating_mul(self.request_bytes_max()) > self.write_bytes_max();
-        has_prev_kv || (has_range || has_many) && self.member().view().write_may_exceed(self.write_bytes_max())
+        let has_many = writes > 1 && writes.saturating_mul(self.request_bytes_max()) > self.member().write_cost_max();
+        has_prev_kv
+            || (has_range || has_many) && !self.member().fits_any_deletion()
+            || has_deletion(txn) && self.member().is_disk_short()
     }
 
     /// Also waits for memory for the previous values in the response.
@@ -34,9 +34,9 @@ impl Api {
         caller: &Caller,
         txn: &TxnRequest,
         reservation: &mut Reservation,
-    ) -> Result<(), Status> {
+    ) -> Result<DiskReservation, Status> {
         if !self.needs_estimate(txn) {
-            return Ok(());
+            return Ok(DiskReservation::default());
         }
         let mut writes = Vec::new();
         WrittenKeys::visit(txn, &mut |key, range_end, prev_kv| {
@@ -52,25 +52,36 @@ impl Api {
             writes.retain(|write| view.auth().permit_write(&caller, &write.key, &write.range_end).is_ok());
             view.write_cost(writes, bytes_max)
         };
-        // One key is not refused, because the write cannot be split.
+        // One key is not refused for lack of memory, because the write cannot be split.
         let cost = if is_one_key {
             estimate(self.member().view(), usize::MAX).map_err(unreadable)?
         } else {
             self.check_cost(sender, estimate).await?
         };
-        Ok(reservation.resize(sender, cost.response_bytes).await?)
+        reservation.resize(sender, cost.response_bytes).await?;
+        // Other writes are stopped by the NOSPACE alarm.
+        if !has_deletion(txn) {
+            return Ok(DiskReservation::default());
+        }
+        Ok(self.member().reserve_disk(cost).ok_or(NO_SPACE_FOR_DELETION)?)
     }
 
-    pub(crate) async fn admit_revocation(&self, sender: &Sender, caller: &Caller, lease: i64) -> Result<(), Status> {
-        if !self.member().view().write_may_exceed(self.write_bytes_max()) {
-            return Ok(());
+    pub(crate) async fn admit_revocation(
+        &self,
+        sender: &Sender,
+        caller: &Caller,
+        lease: i64,
+    ) -> Result<DiskReservation, Status> {
+        if self.member().fits_any_deletion() {
+            return Ok(DiskReservation::default());
         }
         let caller = caller.clone();
         let estimate = move |view: View, bytes_max| match view.permit_lease(&caller, lease, true) {
             Ok(()) => view.revocation_cost(lease, bytes_max),
             Err(_) => Ok(WriteCost::default()),
         };
-        self.check_cost(sender, estimate).await.map(drop)
+        let cost = self.check_cost(sender, estimate).await?;
+        Ok(self.member().reserve_disk(cost).ok_or(NO_SPACE_FOR_DELETION)?)
     }
 
     async fn check_cost(
@@ -85,7 +96,7 @@ impl Api {
             .acquire(sender, 1)
             .await
             .ok_or(TOO_MANY_REQUESTS)?;
-        let (view, bytes_max) = (self.member().view(), self.write_bytes_max());
+        let (view, bytes_max) = (self.member().view(), self.member().write_cost_max());
         let cost = tokio::task::spawn_blocking(move || {
             let _slot = slot;
             estimate(view, bytes_max)
@@ -99,6 +110,14 @@ impl Api {
         }
         Ok(cost)
     }
+}
+
+fn has_deletion(txn: &TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match &op.request {
+        Some(Request::RequestDeleteRange(_)) => true,
+        Some(Request::RequestTxn(nested)) => has_deletion(nested),
+        _ => false,
+    })
 }
 
 fn unreadable(failure: StoreFailure) -> Status {

@@ -102,10 +102,12 @@ impl Kv for Api {
         let sender = sender.logged_in_as(&caller);
         let bytes = request.encoded_len();
         let mut reservation = Reservation::new(budget);
-        if request.prev_kv || !request.range_end.is_empty() {
+        let _disk = if request.prev_kv || !request.range_end.is_empty() || self.member().is_disk_short() {
             let txn = pb::TxnRequest::new(vec![request.clone().into()], Vec::new());
-            Box::pin(self.admit_write(&sender, &caller, &txn, &mut reservation)).await?;
-        }
+            Some(Box::pin(self.admit_write(&sender, &caller, &txn, &mut reservation)).await?)
+        } else {
+            None
+        };
         let slot = self.0.overload.request(&sender, bytes).await?;
         let (watched, key) = (self.0.slow.watch(&request), request.key.clone());
         let answer = self.member().delete_range(&caller, request).await;
@@ -130,9 +132,11 @@ impl Kv for Api {
                 .await?
                 .map_err(TxnError::from)
         } else {
-            if self.needs_estimate(&request) {
-                Box::pin(self.admit_write(&sender, &caller, &request, &mut reservation)).await?;
-            }
+            let _disk = if self.needs_estimate(&request) {
+                Some(Box::pin(self.admit_write(&sender, &caller, &request, &mut reservation)).await?)
+            } else {
+                None
+            };
             let slot = self.0.overload.request(&sender, bytes).await?;
             let answer = self.member().txn(&caller, request, &mut reservation).await;
             drop(slot);

@@ -30,7 +30,7 @@ impl Lease for Api {
     async fn lease_revoke(&self, request: Request<pb::LeaseRevokeRequest>) -> GrpcResult<pb::LeaseRevokeResponse> {
         let caller = self.caller(&self.credentials(&request)).await?;
         let sender = Sender::of(request.extensions()).logged_in_as(&caller);
-        self.admit_revocation(&sender, &caller, request.get_ref().id).await?;
+        let _disk = self.admit_revocation(&sender, &caller, request.get_ref().id).await?;
         let revoked = self.member().revoke(&caller, request.into_inner()).await;
         self.respond(revoked.map_err(status::lease)?)
     }

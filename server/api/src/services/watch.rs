@@ -36,7 +36,8 @@ impl Watch for Api {
     type WatchStream = WatchResponses;
 
     async fn watch(&self, request: Request<Streaming<pb::WatchRequest>>) -> GrpcResult<WatchResponses> {
-        let body = WatchBody(Mutex::new(unsent::watch_body(self.start_watch(request))));
+        let account = self.0.overload.budget_of(request.extensions()).watches().clone();
+        let body = WatchBody(Mutex::new(unsent::watch_body(self.start_watch(request), account)));
         let mut response = Response::new(futures::stream::empty().boxed());
         response.extensions_mut().insert(Arc::new(body));
         Ok(response)

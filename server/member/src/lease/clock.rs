@@ -133,6 +133,10 @@ impl LeaseClock {
         due.into_iter().map(|(_, id)| id).collect()
     }
 
+    pub fn is_ending(&self, id: i64) -> bool {
+        self.lock().by_id.get(&id).is_some_and(|lease| lease.ending)
+    }
+
     /// Schedules the revocation of an expired lease again after `pause`, because it got no response.
     pub fn retry(&self, id: i64, pause: Duration) {
         let mut deadlines = self.lock();

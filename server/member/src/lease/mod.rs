@@ -17,7 +17,7 @@ use taffrail_store::{ApplyError, Caller, Response};
 use crate::maintenance::quota::LEASE_COST_BYTES;
 use crate::read::off_worker;
 use crate::write::expect_answer;
-use crate::{LeaseError, Member, ReadError, WriteError};
+use crate::{LeaseError, LogRateLimit, Member, ReadError, WriteError};
 
 pub(crate) use clock::LeaseClock;
 
@@ -29,6 +29,11 @@ const REVOKES_IN_FLIGHT_MAX: usize = 16;
 const RETRY: Duration = Duration::from_millis(20);
 /// Pause before another attempt to revoke an expired lease.
 const REVOKE_RETRY: Duration = Duration::from_millis(500);
+
+/// The same for a lease whose keys are too large to delete now.
+const POSTPONED_RETRY: Duration = Duration::from_secs(5);
+
+static POSTPONED: LogRateLimit = LogRateLimit::new();
 
 /// The remaining time of a lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -158,13 +163,30 @@ async fn revoke_due(member: &Member, term: u64) {
         return due.into_iter().for_each(|id| clock.retry(id, REVOKE_RETRY));
     }
     stream::iter(due)
-        .for_each_concurrent(REVOKES_IN_FLIGHT_MAX, |id| expire(member, id))
+        .for_each_concurrent(REVOKES_IN_FLIGHT_MAX, |id| expire(member, term, id))
         .await;
 }
 
-async fn expire(member: &Member, id: i64) {
+async fn expire(member: &Member, term: u64, id: i64) {
     let revoke = LeaseRevokeRequest { id };
     let clock = &member.0.listener.leases;
+    let _disk = match member.admit_expiry(id).await {
+        Ok(reservation) => reservation,
+        Err(reason) => {
+            if POSTPONED.is_due() {
+                tracing::error!(
+                    lease = format!("{id:016x}"),
+                    reason,
+                    "cannot revoke an expired lease yet"
+                );
+            }
+            return clock.retry(id, POSTPONED_RETRY);
+        }
+    };
+    // Meanwhile another leader may have renewed the lease, or a client may have revoked it and granted its ID again.
+    if member.leading_term() != Some(term) || !clock.is_ending(id) {
+        return clock.retry(id, REVOKE_RETRY);
+    }
     let revoked = member.propose_as_leader(&revoke).await;
     match revoked {
         Ok(Response::LeaseRevoke { .. }) => {

@@ -3,6 +3,7 @@
 
 mod compactor;
 pub(crate) mod corruption;
+mod deletions;
 mod disk;
 pub(crate) mod quota;
 mod reclaim;
@@ -18,6 +19,8 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use crate::backup::BACKUPS_MAX;
 use crate::{AutoCompaction, Member};
 
+pub use deletions::DiskReservation;
+
 /// How often a member checks whether it can disarm an alarm.
 const DISARM_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -30,6 +33,7 @@ pub(crate) struct Maintenance {
     disk_room: watch::Sender<DiskRoom>,
     /// The disk, not the quota, was the reason for the last NOSPACE alarm that this member raised.
     alarmed_for_disk: AtomicBool,
+    deletions: deletions::Deletions,
     failure: watch::Sender<Option<String>>,
     /// One permit per concurrent backup.
     pub backups: Arc<Semaphore>,
@@ -42,6 +46,7 @@ impl Maintenance {
             full_at_bytes: AtomicU64::new(u64::MAX),
             disk_room: watch::Sender::new(DiskRoom::Enough),
             alarmed_for_disk: AtomicBool::new(false),
+            deletions: deletions::Deletions::default(),
             failure: watch::Sender::new(None),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
         }

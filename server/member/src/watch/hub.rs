@@ -57,7 +57,8 @@ impl Hub {
             next: Mutex::new(()),
             serial: AtomicU64::new(0),
             closed: watch::Sender::new(false),
-            history_reads: Arc::new(Semaphore::new(cores)),
+            // Each read holds at least one whole revision before it is charged.
+            history_reads: Arc::new(Semaphore::new(cores.min(4))),
             waiting: Mutex::default(),
             memory: Arc::default(),
             metrics,

@@ -152,6 +152,15 @@ impl WatchAccount {
         }
     }
 
+    /// Counts a message that is being encoded, for which its client is not responsible yet.
+    pub fn reserve(&self, bytes: usize) -> impl Drop + use<> {
+        self.member.add(bytes);
+        Charge {
+            meter: self.member.clone(),
+            bytes,
+        }
+    }
+
     pub fn unsent_bytes(&self) -> usize {
         self.unsent_bytes.load(SeqCst)
     }

@@ -12,6 +12,7 @@ use crate::{StoreFailure, View};
 
 /// The event of a change, and its rows in the batch and in three memtables.
 const CHANGE_BYTES: usize = 1024;
+const STORED_CHANGE_BYTES: usize = 128;
 const COPIES_OF_KEY: usize = 4;
 /// The fields of a returned version besides its key and value.
 const RETURNED_ROW_BYTES: usize = 64;
@@ -24,6 +25,8 @@ pub struct WriteCost {
     pub total_bytes: usize,
     /// The part for previous values in the response.
     pub response_bytes: usize,
+    /// Disk space until the next compaction: the versions become history, in the journal and in a table.
+    pub disk_bytes: u64,
 }
 
 /// Keys that a write overwrites or deletes.
@@ -97,7 +100,9 @@ impl View {
                     0
                 };
                 cost.response_bytes += returned;
-                cost.total_bytes += replaced_bytes(key.len(), head.value_len()) + returned;
+                // Watchers with `prev_kv` need another copy of the value.
+                cost.total_bytes += replaced_bytes(key.len(), 2 * head.value_len()) + returned;
+                cost.disk_bytes += 2 * (STORED_CHANGE_BYTES + COPIES_OF_KEY * key.len() + head.value_len()) as u64;
                 if cost.total_bytes > bytes_max {
                     return Ok(cost);
                 }

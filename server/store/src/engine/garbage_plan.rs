@@ -38,15 +38,12 @@ impl Totals {
     /// More garbage makes collecting cheaper, so it may take a part of the free space.
     pub fn stale_bytes_max(self) -> u64 {
         let affordable = (self.room_bytes + self.stale_bytes) / 2;
-        (self.live_bytes * 2 / 5)
-            .max(STALE_BYTES_MIN)
-            .min(affordable)
-            .max(self.negligible_bytes())
+        (self.live_bytes * 2 / 5).max(STALE_BYTES_MIN).min(affordable)
     }
 
-    /// Freeing this remainder would mean rewriting nearly everything.
+    /// Freeing this remainder would mean rewriting nearly everything, which only a full disk justifies.
     pub fn negligible_bytes(self) -> u64 {
-        self.live_bytes / 50
+        (self.live_bytes / 50).min(self.room_bytes / 2)
     }
 
     pub fn is_due(self, stale_bytes_max: u64) -> bool {

@@ -215,6 +215,14 @@ impl Engine {
             .check_spare_room(self.memtables.total_bytes_max(), bytes)?)
     }
 
+    pub(crate) fn deletion_room_bytes(&self) -> Result<u64, StoreFailure> {
+        Ok(self
+            .merger
+            .gate
+            .disk()?
+            .deletion_room_bytes(self.database.write_buffer_size()))
+    }
+
     /// Frees the overwritten and deleted records. The live ones have this logical size. Fails with
     /// `StorageFull` if the disk stays full, or is too full to free most of them.
     pub(crate) fn reclaim(&self, live_bytes: u64) -> Result<(), StoreFailure> {

@@ -75,6 +75,12 @@ impl DiskSpace {
         self.check_room(2 * (memtable_bytes + self.reserve_bytes()) + MERGE_RESERVE_BYTES_MAX + bytes)
     }
 
+    /// Returns how much deletions may write. They may use half of the reserve, because they are the way out of a full disk.
+    pub(crate) fn deletion_room_bytes(self, memtable_bytes: u64) -> u64 {
+        self.free_bytes
+            .saturating_sub(memtable_bytes + self.reserve_bytes() / 2)
+    }
+
     /// Returns how much a merge may write. It stays clear of [`DiskRoom::Low`] if it can. On a fuller disk it may use a
     /// part of the reserve, because only merges free overwritten and deleted values.
     pub(super) fn merge_room_bytes(self, memtable_bytes: u64) -> u64 {
