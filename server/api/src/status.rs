@@ -5,7 +5,7 @@
 
 use taffrail_member::{
     ApplyError, AuthChangeError, AuthError, AuthenticateError, BackupStreamError, ConsensusError, DowngradeError,
-    LeaseError, MemberError, MoveLeaderError, RangeError, ReadError, Timeout, TxnError, WriteError,
+    LeaseError, LogRateLimit, MemberError, MoveLeaderError, RangeError, ReadError, Timeout, TxnError, WriteError,
 };
 use tonic::{Code, Status};
 
@@ -227,7 +227,13 @@ pub(crate) fn read(error: ReadError) -> Status {
         ReadError::Range(RangeError::Compacted(_)) => COMPACTED.into(),
         ReadError::Range(RangeError::FutureRevision(_)) => FUTURE_REVISION.into(),
         ReadError::Range(RangeError::TooLarge) => RESPONSE_TOO_LARGE.into(),
-        ReadError::Range(RangeError::Failure(failure)) => Status::data_loss(format!("etcdserver: {failure}")),
+        ReadError::Range(RangeError::Failure(failure)) => {
+            static UNREADABLE: LogRateLimit = LogRateLimit::new();
+            if UNREADABLE.is_due() {
+                tracing::error!(%failure, "cannot read stored data; check the disk, and replace this member");
+            }
+            Status::data_loss(format!("etcdserver: {failure}"))
+        }
         ReadError::Denied(error) => auth(&error).into(),
         ReadError::Barrier(error) => consensus(&error),
         ReadError::TimedOut => TIMED_OUT.into(),
