@@ -75,10 +75,10 @@ pub fn quota_bytes(spec: &EtcdClusterSpec) -> i64 {
 }
 
 /// Returns the recommended size of the volume for a quota, if the actual volume is smaller. Half the quota is added for
-/// overwritten values and their merges, and 1 GiB for the raft log, the journals and the reserve.
+/// overwritten values and their merges, and 256 MiB for the raft log, the journals and the reserve.
 pub fn larger_volume(spec: &EtcdClusterSpec, quota: i64) -> Option<i64> {
     let volume = bytes_of(&spec.storage.size).map_or(i64::MAX, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
-    let recommended = quota.saturating_add(quota / 2).saturating_add(GIB);
+    let recommended = quota.saturating_add(quota / 2).saturating_add(GIB / 4);
     (recommended > volume).then_some(recommended)
 }
 

@@ -77,7 +77,7 @@ fn status_reports_high_usage_and_a_reached_quota() {
 
 #[test]
 fn status_warns_of_a_volume_below_the_recommended_size() {
-    for (size, warns) in [("3Gi", true), ("4Gi", false)] {
+    for (size, warns) in [("3Gi", true), ("3328Mi", false)] {
         let cluster = observed(3, json!({"storage": {"size": size}}));
         let (is_low, _, message) = condition(&cluster, ConditionType::SpaceLow).unwrap();
         assert!(!is_low);
