@@ -30,7 +30,7 @@ down:
 
 # Run end-to-end tests on a temporary Kubernetes: `just e2e scenarios lifecycle`.
 e2e test="smoke" filter="":
-    e2e/operator --test {{ test }} -- {{ filter }}
+    e2e/operator/run --test {{ test }} -- {{ filter }}
 
 # Simulate clusters under faults: `just sim --minutes 30`.
 sim *args:

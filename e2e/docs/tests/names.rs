@@ -1,7 +1,7 @@
 //! No name that users of an earlier version rely on is gone: fields of the CRDs and their values, columns, chart values,
 //! flags, variables and metrics.
 //!
-//! `e2e/released/names.txt` has the names of all releases. `TAFFRAIL_GENERATE=1` adds those that are new in this one.
+//! `e2e/docs/released-names.txt` has the names of all releases. `TAFFRAIL_GENERATE=1` adds those that are new in this one.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::collections::BTreeSet;
@@ -133,7 +133,7 @@ async fn names_of_today() -> Names {
 
 #[tokio::test]
 async fn no_name_of_a_released_version_is_gone() {
-    let file = root().join("e2e/released/names.txt");
+    let file = root().join("e2e/docs/released-names.txt");
     let released: Names = std::fs::read_to_string(&file)
         .unwrap()
         .lines()

@@ -14,7 +14,7 @@ const RUNBOOKS: &str = "docs/operations/alerts/";
 const OURS: [&str; 5] = ["etcd_", "grpc_", "taffrail_", "process_", "os_"];
 /// Labels that look like names of metrics.
 const LABELS: [&str; 4] = ["grpc_code", "grpc_type", "grpc_method", "grpc_service"];
-/// Exported only by clusters with several voters, only by Taffrail, or only by etcd 3.7 and later. e2e/promtool checks
+/// Exported only by clusters with several voters, only by Taffrail, or only by etcd 3.7 and later. e2e/member/alerts checks
 /// them against running members.
 const OF_MEMBERS: [&str; 8] = [
     "taffrail_split_brain",
@@ -95,7 +95,7 @@ fn types(page: &str) -> BTreeSet<String> {
 
 /// Names from the list that the server's tests compare with its metrics page.
 fn of_members() -> BTreeSet<String> {
-    let list = std::fs::read_to_string(repository("e2e/tests/server/metrics_names.txt")).unwrap();
+    let list = std::fs::read_to_string(repository("server/api/tests/metrics_names.txt")).unwrap();
     let lines = list
         .lines()
         .filter(|line| !line.starts_with('#') && !line.contains(" absent "));
@@ -165,7 +165,7 @@ fn alerts_and_runbooks_match() {
 #[test]
 fn every_alert_is_fired_by_a_test() {
     for (page, rule) in alerts() {
-        let tests = std::fs::read_to_string(repository(&format!("e2e/rules/{page}.yaml"))).unwrap();
+        let tests = std::fs::read_to_string(repository(&format!("charts/tests/alerts/{page}.yaml"))).unwrap();
         let name = rule["alert"].as_str().unwrap();
         let tests = yaml(&tests)["tests"].as_sequence().unwrap().clone();
         let mut of_alert = tests.iter().filter(|test| test["name"] == name);

@@ -2,9 +2,6 @@
 //! final state without violating an invariant. Each row of [`scenarios`] is a test: an initial state, a disturbance and
 //! an expected final state.
 
-#[path = "../world/mod.rs"]
-mod world;
-
 mod access;
 mod backups;
 mod bootstrap;
@@ -37,6 +34,7 @@ mod upkeep;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use taffrail_world as world;
 use world::{Scenario, run};
 
 macro_rules! scenarios {

@@ -1,6 +1,6 @@
 //! The operator continues what the operator of an earlier release has begun.
 //!
-//! `e2e/released/VERSION/operator.jsonl.zst` has one state per line, recorded after a write of that release's operator
+//! `released/VERSION.jsonl.zst` has one state per line, recorded after a write of that release's operator
 //! in its own simulation. The cluster `main` has three members. Its rollout changes the version and an option, its restore
 //! reads the backup `one`, and its rollback goes from that restored cluster to the backup `two`.
 
@@ -14,7 +14,7 @@ use crate::world::{Summary, World, items, run, text};
 
 fn states(release: &str) -> Vec<Value> {
     let path = format!(
-        "{}/../e2e/released/{release}/operator.jsonl.zst",
+        "{}/tests/crash/released/{release}.jsonl.zst",
         env!("CARGO_MANIFEST_DIR")
     );
     let lines = zstd::decode_all(std::fs::File::open(path).expect("the file exists")).expect("zstd");

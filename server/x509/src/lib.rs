@@ -2,7 +2,7 @@
 //!
 //! Input: DER bytes, the time and the signature algorithms. Output: the leaf certificate, or a [`Refusal`]. Invariants:
 //! the trust anchor is checked like the other certificates of the chain, the work for one chain is bounded, and there is
-//! no I/O. The entry point is [`verify`]. `e2e/tests/chains` compares it with etcd and feeds it mutated certificates.
+//! no I/O. The entry point is [`verify`]. `e2e/member/tests/chains` compares it with etcd and feeds it mutated certificates.
 
 mod anchors;
 mod certificate;
