@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use taffrail_simulation::batch::{Batch, Failure};
 
-use crate::{processors, seed_from_clock};
+use crate::cli::{processors, seed_from_clock};
 
 #[derive(clap::Args)]
 pub struct Search {

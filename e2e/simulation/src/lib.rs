@@ -3,6 +3,7 @@
 //!
 //! [`machine`] replaces the operating system. [`network`] connects the processes. [`cluster`] runs members. A
 //! [`scenario`] puts them under load and faults, and [`batch`] runs many scenarios.
+#![cfg(target_os = "linux")]
 
 pub mod batch;
 pub mod cluster;

@@ -169,6 +169,7 @@ async fn start_snapshot(member: &Member) -> tonic::Streaming<SnapshotResponse> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_snapshot_uses_no_disk_space_and_ends_with_its_client() {
     let member = Member::fresh().await;
     for number in 0..SNAPSHOT_MIB {

@@ -44,6 +44,7 @@ async fn assert_too_many(member: &Member, json: &str) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn many_clients_take_little_more_memory_than_one() {
     assert_many_take_little_more_memory_than_one(async |member, clients| {
         let refusals = send_empty_operations(member, clients, 1_000_000).await;
@@ -53,6 +54,7 @@ async fn many_clients_take_little_more_memory_than_one() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn many_clients_with_json_take_little_more_memory_than_one() {
     let json = empty_ranges(50_000);
     assert_many_take_little_more_memory_than_one(async |member, clients| {
@@ -68,6 +70,7 @@ async fn json_with_too_many_objects_is_refused_before_it_is_parsed() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_member_refuses_what_it_has_no_memory_to_decode() {
     let member = Member::builder().flags(["--max-memory-bytes=134217728"]).start().await;
     let peak = || process::peak_rss_mib(member.pid().unwrap()).unwrap();

@@ -96,6 +96,7 @@ async fn until_released(member: &Member) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn ranges_larger_than_the_budget_are_streamed() {
     let member = filled().await;
     let before = process::peak_rss_mib(member.pid().unwrap()).unwrap();
@@ -249,6 +250,7 @@ async fn a_lease_with_too_much_data_expires_after_a_part_is_deleted() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn a_large_deletion_is_not_encoded_for_all_watchers_at_once() {
     let member = small_member().await;
     for number in 0..3 {
@@ -277,6 +279,7 @@ async fn a_large_deletion_is_not_encoded_for_all_watchers_at_once() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn small_writes_that_replace_large_values_do_not_add_up() {
     let member = small_member().await;
     for number in 0..150 {
@@ -308,6 +311,7 @@ async fn small_writes_that_replace_large_values_do_not_add_up() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn many_watch_streams_receive_large_events_in_bounded_memory() {
     let member = small_member().await;
     member.put(put("k", vec![7; 1 << 20])).await;

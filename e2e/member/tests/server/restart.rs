@@ -69,6 +69,7 @@ async fn a_member_that_is_ready_accepts_writes() {
 
 /// The kernel gives signals to the main thread, which cannot handle them while it waits for a disk that hangs.
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 async fn the_main_thread_has_no_part_in_writes() {
     let member = Member::fresh().await;
     let pid = member.pid().unwrap();
