@@ -172,7 +172,7 @@ class Repository:
         with tarfile.open(archive) as files:
             names = json.load(files.extractfile("manifest.json"))[0]
             config = files.extractfile(names["Config"]).read()
-            layers = [gzip.compress(files.extractfile(name).read(), compresslevel=6, mtime=0) for name in names["Layers"]]
+            layers = [compressed(files.extractfile(name).read()) for name in names["Layers"]]
         for content in (*layers, config):
             self.push_blob(content)
         manifest = {
@@ -185,6 +185,11 @@ class Repository:
         platform = {name: json.loads(config)[name] for name in ("architecture", "os")}
         entry = {"mediaType": MANIFEST, "digest": digest, "size": size, "platform": platform}
         return entry, sum(map(len, layers))
+
+
+def compressed(layer):
+    """Returns a layer as gzip. With the containerd image store, `docker save` has compressed it already."""
+    return layer if layer.startswith(b"\x1f\x8b") else gzip.compress(layer, compresslevel=6, mtime=0)
 
 
 def digest_of(content):

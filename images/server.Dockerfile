@@ -1,5 +1,6 @@
 # A cluster member: docker build -f images/server.Dockerfile -t registry.example.com/team/taffrail:0.1.0 .
-FROM docker.io/library/rust:1.95-bookworm AS build
+# release/images replaces this stage with a folder that has the released binary in /out.
+FROM docker.io/library/rust:1.95.0-bookworm AS build
 WORKDIR /source
 COPY . .
 # The operator runs /usr/local/bin/etcd and /usr/local/bin/etcdutl in every image. Here both are links to taffrail.
