@@ -101,9 +101,13 @@ pub fn wait(observed: &Observed) -> Plan {
 pub fn describe(observed: &Observed) -> (&'static str, String) {
     let adoption = observed.adoption.clone().unwrap_or_default();
     let behind = adoption.revisions_behind;
+    if adoption.phase != AdoptionPhase::Switched
+        && let Some(error) = adoption.error
+    {
+        return ("Retrying", error);
+    }
     match adoption.phase {
         AdoptionPhase::Switched => ("Switched", "the clients use this cluster".into()),
-        _ if let Some(error) = &adoption.error => ("Retrying", error.clone()),
         AdoptionPhase::Starting => (
             "Starting",
             "this cluster is being created from a snapshot of the old one".into(),
