@@ -244,7 +244,8 @@ fn plugin(random: &mut Random, _: Start) -> Event {
 }
 
 pub fn pod_fault(random: &mut Random, _: Start) -> Event {
-    random.pick([Event::Evict, Event::Evict, Event::Crash])(target(random))
+    let events = [Event::Evict, Event::Evict, Event::Crash];
+    random.pick(events)(target(random))
 }
 
 pub fn node_fault(random: &mut Random, _: Start) -> Event {
@@ -253,11 +254,13 @@ pub fn node_fault(random: &mut Random, _: Start) -> Event {
 }
 
 pub fn disk_fault(random: &mut Random, _: Start) -> Event {
-    random.pick([Event::WipeDisk, Event::RevertDisk])(target(random))
+    let events = [Event::WipeDisk, Event::RevertDisk];
+    random.pick(events)(target(random))
 }
 
 fn claim_fault(random: &mut Random, _: Start) -> Event {
-    random.pick([Event::DeleteClaim, Event::DeleteClaimAndPod])(target(random))
+    let events = [Event::DeleteClaim, Event::DeleteClaimAndPod];
+    random.pick(events)(target(random))
 }
 
 fn api_fault(random: &mut Random, _: Start) -> Event {

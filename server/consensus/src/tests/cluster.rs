@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
 
@@ -87,7 +87,7 @@ impl Home {
             .unwrap();
         let home = self.clone();
         let door = door.into_std().unwrap();
-        let woken = runtime.spawn(async move {
+        let wake = async move || {
             let mut parts = parts(Arc::new(home.disk.clone()), &home.state);
             parts.log.kept_bytes_max = home.kept_log_bytes_max;
             parts.log.purge_above_bytes = home.config.settings.log.purge_above_bytes;
@@ -97,7 +97,9 @@ impl Home {
             let door = TcpListenerStream::new(TcpListener::from_std(door).unwrap());
             tokio::spawn(service.serve_with_incoming(door));
             node
-        });
+        };
+        // Rust 1.90 cannot prove that this future is `Send`, which `spawn` requires.
+        let woken = runtime.spawn_blocking(move || Handle::current().block_on(wake()));
         let node = woken.await.unwrap();
         Living {
             home: self,
