@@ -8,7 +8,7 @@ check:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets --locked -- -D warnings
 
-# Run all tests that need only Rust, or those of one crate: `just test taffrail-store`.
+# Run the quick tests, or those of one crate: `just test taffrail-store`.
 test crate="":
     cargo test --locked {{ if crate == "" { "--workspace" } else { "-p " + crate } }}
 
@@ -40,7 +40,7 @@ sim *args:
 bench *args:
     cargo bench-etcd {{ args }}
 
-# Run all checks that a change must pass: `just gate plan` prints which. Takes half an hour.
+# Run all checks that a change must pass: `just gate plan` prints which. Takes up to 45 minutes.
 gate *how:
     .ci/run {{ how }}
 

@@ -123,11 +123,6 @@ impl Client {
     pub fn election(&self) -> ElectionClient<Service> {
         ElectionClient::new(self.service())
     }
-    /// Connects the client library for Rust.
-    pub async fn library(&self) -> etcd_client::Client {
-        let client = etcd_client::Client::connect([&self.address], None).await;
-        client.expect("the member answers")
-    }
 
     /// Opens a watch stream without watchers.
     pub async fn watch(&self) -> WatchStream {

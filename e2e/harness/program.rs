@@ -22,6 +22,24 @@ pub fn tool(name: &str) -> Option<PathBuf> {
     Some(dir.join(name)).filter(|path| path.is_file())
 }
 
+/// Returns a program of `e2e/tools/build`, or panics. Mark the calling test with `#[ignore = "needs etcd"]`, so that it
+/// shows as ignored by default and fails in CI if the program is missing.
+pub fn required(name: &str) -> PathBuf {
+    tool(name).unwrap_or_else(|| panic!("{name} is missing: run `e2e/tools/build etcd previous-etcd`"))
+}
+
+/// Returns the newest upstream etcd. See [`required`].
+pub fn etcd() -> PathBuf {
+    required("upstream/etcd")
+}
+
+/// Like [`releases`], but the two newest releases are [`required`].
+pub fn required_releases(name: &str) -> Vec<PathBuf> {
+    required(name);
+    required(&format!("3.6/{name}"));
+    releases(name)
+}
+
 /// Returns a program of each release of etcd that is there, the newest first.
 pub fn releases(name: &str) -> Vec<PathBuf> {
     let paths = ["", "3.6/", "3.5/", "3.4/"].map(|release| format!("{release}{name}"));
@@ -29,13 +47,12 @@ pub fn releases(name: &str) -> Vec<PathBuf> {
 }
 
 /// Builds `taffrail`, because cargo builds a package's programs only for that package's own tests. If nothing has changed,
-/// cargo only compares file times. Naming the whole workspace and one of its tests gives dependencies the same features
-/// as `cargo test --workspace`, so that they are not built twice.
+/// cargo only compares file times.
 fn build() -> PathBuf {
     let dir = profile_dir();
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()));
     cargo
-        .args(["build", "--quiet", "--workspace", "--bin=taffrail", "--test=auth"])
+        .args(["build-for-tests", "--quiet", "--bin=taffrail"])
         .current_dir(env!("CARGO_MANIFEST_DIR"));
     // The folder of the profile `dev` is called debug.
     if let Some(profile) = dir.file_name().filter(|name| *name != "debug") {

@@ -85,6 +85,7 @@ fn take_from(early: &TempDir, part: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn what_other_commands_refuse_is_salvaged_and_they_say_so() {
     let (member, early) = stopped().await;
     let old_store = take_from(&early, "store");

@@ -20,6 +20,11 @@ pub struct Machine {
 }
 
 impl Machine {
+    /// Panics on other clusters. The calling test must be ignored without the feature `built-in`.
+    pub fn required(action: &str) -> Self {
+        Self::or_skip(action).expect("this test needs the cluster that e2e/operator/run starts")
+    }
+
     /// Returns None on other clusters, after a message that an `action`, such as "stopping a node", is skipped.
     pub fn or_skip(action: &str) -> Option<Self> {
         let program = std::env::var(PROGRAM).ok();

@@ -1,7 +1,7 @@
 //! Drains nodes with kubectl, as for maintenance. This is a separate program because other tests have pods on them.
 
 use serde_json::json;
-use taffrail_e2e_kubernetes::{Cluster, Image, LoadTest, skip, wait};
+use taffrail_e2e_kubernetes::{Cluster, Image, LoadTest, wait};
 
 fn drain(node: &str, timeout: &str) -> String {
     format!("drain {node} --ignore-daemonsets --delete-emptydir-data --force --timeout={timeout}")
@@ -20,7 +20,7 @@ async fn one_node_is_drained_at_a_time_and_members_return_with_their_data() {
     nodes.dedup();
     // The first node also runs the DNS server of small clusters.
     let [_, second, third] = &nodes[..] else {
-        return skip("members are not spread over three nodes");
+        panic!("this test needs three nodes, but the members run on {nodes:?}");
     };
     let (all, without_second) = (nodes.clone(), [nodes[0].clone(), third.clone()]);
     let names = cluster.member_names().await;

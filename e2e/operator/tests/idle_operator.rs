@@ -88,9 +88,7 @@ fn usage() -> Usage {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs fifty members"]
 async fn fifty_idle_clusters_need_few_api_calls() {
-    let Some(_machine) = Machine::or_skip("measuring the memory of pods") else {
-        return;
-    };
+    let _machine = Machine::required("measuring the memory of pods");
     let kubernetes = Kubernetes::from_env().await;
     kubernetes.install_operator().await;
     kubernetes.apply(FLOW_SCHEMA).await;

@@ -92,10 +92,9 @@ async fn restart_a_member(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn an_operator_that_cannot_reach_members_replaces_none() {
-    let Some(machine) = Machine::or_skip("changing the rules of iptables on nodes") else {
-        return;
-    };
+    let machine = Machine::required("changing the rules of iptables on nodes");
     let test = LoadTest::create(Image::Taffrail, json!({})).await;
     let kubernetes = test.cluster.namespace.kubernetes.clone();
     for blocked in [Blocked::Dropped, Blocked::Refused] {

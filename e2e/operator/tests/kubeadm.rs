@@ -63,10 +63,9 @@ async fn start(kubernetes: &Kubernetes, file: &Path, pod: &Value) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn the_kubeadm_image_takes_over_the_data_of_etcd() {
-    let Some(_machine) = Machine::or_skip("a static pod") else {
-        return;
-    };
+    let _machine = Machine::required("a static pod");
     let kubernetes = Kubernetes::from_env().await;
     let node_dir = PathBuf::from(std::env::var_os("TAFFRAIL_KUBERNETES").unwrap()).join(NODE);
     let (root, file) = (

@@ -7,10 +7,9 @@ use taffrail_e2e_kubernetes::{Image, LoadTest, Machine, wait};
 const FIRST_NODE: &str = "node1";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn a_member_on_a_lost_node_is_replaced_and_never_returns() {
-    let Some(machine) = Machine::or_skip("stopping a node") else {
-        return;
-    };
+    let machine = Machine::required("stopping a node");
     let test = LoadTest::create(Image::Taffrail, json!({"repair": {"replaceAfterSeconds": 15}})).await;
     let cluster = &test.cluster;
     let mut nodes = cluster.nodes().await.into_iter();

@@ -19,10 +19,9 @@ async fn wait_until_ready_is(nodes: &Api<Node>, expected: &str) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn a_node_without_power_becomes_unknown_and_recovers() {
-    let Some(machine) = Machine::or_skip("stopping a node") else {
-        return;
-    };
+    let machine = Machine::required("stopping a node");
     let nodes: Api<Node> = Api::all(Kubernetes::from_env().await.client);
     let node = nodes.get_opt(NODE).await.unwrap();
     assert!(node.is_some(), "the cluster needs two nodes: kubernetes up --nodes 2");

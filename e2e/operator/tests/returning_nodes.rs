@@ -8,10 +8,9 @@ use taffrail_e2e_kubernetes::{Cluster, Image, Kubernetes, Machine, Namespace, wa
 const LOST: [&str; 2] = ["node2", "node3"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn members_on_returning_nodes_form_no_second_cluster() {
-    let Some(machine) = Machine::or_skip("stopping nodes") else {
-        return;
-    };
+    let machine = Machine::required("stopping nodes");
     let cluster = Cluster::start(Namespace::with_operator().await, Image::Taffrail, json!({})).await;
     let kubernetes: &Kubernetes = &cluster.namespace.kubernetes;
     // The operator and the pod with etcdctl must survive.

@@ -116,10 +116,9 @@ async fn an_eviction_respects_the_disruption_budget() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn a_volume_in_use_can_grow_and_is_deleted_with_its_claim() {
-    let Some(_machine) = Machine::or_skip("resizing a volume") else {
-        return;
-    };
+    let _machine = Machine::required("resizing a volume");
     let namespace = Kubernetes::from_env().await.namespace().await;
     apply_claim(&namespace, "1Gi").await;
     start_pod(&namespace, "user", Some("data")).await;

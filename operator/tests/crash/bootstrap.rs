@@ -28,6 +28,7 @@ pub fn as_created_by_an_earlier_release(world: &World) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pod_that_can_bootstrap_gets_no_clients_and_does_not_last() {
     run(async {
         for scenario in [

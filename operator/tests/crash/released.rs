@@ -85,11 +85,13 @@ async fn continues_all(release: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operations_of_1016fcd_are_continued() {
     run(continues_all("1016fcd"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn operations_of_4504205_are_continued() {
     run(continues_all("4504205"));
 }

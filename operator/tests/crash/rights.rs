@@ -45,6 +45,7 @@ fn granted() -> BTreeSet<Right> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_granted_right_is_used() {
     run(async {
         let mut used = BTreeSet::new();

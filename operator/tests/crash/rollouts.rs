@@ -25,6 +25,7 @@ fn pod_spec(world: &World, name: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bad_change_of_any_origin_reaches_one_member_which_falls_back() {
     let changes: [fn(&World); 4] = [
         |world| changing(json!({"options": {"hartbeat-interval": "200"}}))(world),

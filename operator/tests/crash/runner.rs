@@ -56,25 +56,23 @@ pub fn changing(patch: serde_json::Value) -> impl Fn(&World) + Send + Sync + 'st
     move |world| world.change("EtcdCluster", "main", json!({"spec": patch}))
 }
 
-/// Crashes and orders per scenario unless `CRASH_TESTS=all`.
-const CRASHES_SAMPLED: usize = 12;
-const ORDERS_SAMPLED: u64 = 2;
-/// The same with `CRASH_TESTS=TURN`.
+/// Crashes per scenario if `CRASH_TESTS` is a number.
 const CRASHES_IN_TURN: usize = 4;
 
-/// `CRASH_TESTS=all` tests every crash, `CRASH_TESTS=once` runs each scenario once without crashes. With a number, few
-/// crashes are tested, and others with the next number. `CRASH_TESTS=mishaps` tests all mishaps and no crash.
+/// By default, the scenario runs once without crashes. `CRASH_TESTS=all` tests every crash, order of two operators and
+/// mishap. A number selects a few of each, and the next number selects others. `CRASH_TESTS=mishaps` tests all mishaps
+/// and no crash.
 pub async fn run_scenario(scenario: Scenario) {
     let how = std::env::var("CRASH_TESTS").unwrap_or_default();
     let (crashes_max, turn, orders) = match (how.as_str(), how.parse::<u32>()) {
-        ("once", _) => return run_once(scenario).await,
+        ("" | "once", _) => return run_once(scenario).await,
         ("mishaps", _) => return with_mishaps(&scenario, 0..MISHAPS).await,
         ("all", _) => (usize::MAX, 0, 0..ORDERS),
         (_, Ok(turn)) => {
             let order = u64::from(turn) % ORDERS;
             (CRASHES_IN_TURN, turn as usize, order..order + 1)
         }
-        _ => (CRASHES_SAMPLED, 0, 0..ORDERS_SAMPLED),
+        _ => panic!("CRASH_TESTS must be all, once, mishaps or a number, not {how}"),
     };
     let shown = with_crashes(&scenario, &production(), crashes_max, turn).await;
     println!("{}: {shown:?}", scenario.name);

@@ -161,6 +161,7 @@ async fn assert_source(session: &Session, mode: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_change_of_mode_or_authority_keeps_members_and_applications_connected() {
     run(async {
         let session = Session::after(cluster(STOCK)).await;
@@ -214,6 +215,7 @@ fn rotated_or_deleted_authorities_are_replaced_without_an_outage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn peer_certificate_that_is_deleted_with_its_authority_costs_no_quorum() {
     run(async {
         for (image, mode) in [

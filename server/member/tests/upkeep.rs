@@ -89,6 +89,7 @@ async fn an_alarm_stays_active_until_space_is_freed() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_alarm_lasts_long_enough_to_be_noticed() {
     let m = member(|_| {}).await;
     for _ in 0..2 {

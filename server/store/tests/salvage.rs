@@ -102,6 +102,7 @@ fn replace(part: &str, from: &TempDir, into: &TempDir) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn files_of_different_moments_yield_no_mixed_state() {
     let history = History::new().write("a").write("b").compact().moment();
     let history = history.write("a").fill_journal().compact().write("b").moment();

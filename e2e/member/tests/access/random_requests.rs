@@ -329,12 +329,11 @@ async fn requests_are_allowed_as_a_simple_model_allows_them() {
     run(vec![AuthMember::fresh().await], 5).await;
 }
 
-/// Skipped unless `e2e/tools/build` has built etcd. `TAFFRAIL_SEED` gives other requests.
+/// `TAFFRAIL_SEED` gives other requests.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn requests_are_allowed_as_etcd_allows_them() {
-    let Some(etcd) = program::tool("upstream/etcd") else {
-        return eprintln!("skipped: no upstream etcd");
-    };
+    let etcd = program::etcd();
     let seed = std::env::var("TAFFRAIL_SEED").ok().and_then(|seed| seed.parse().ok());
     let upstream = AuthMember::start(Member::builder().program(&etcd)).await;
     run(vec![AuthMember::fresh().await, upstream], seed.unwrap_or(6)).await;

@@ -51,6 +51,7 @@ fn assert_recorded(verdicts: &[(&String, String)], of_taffrail: bool) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_member_accepts_the_same_chains_as_etcd() {
     let records = std::env::var_os("TAFFRAIL_GENERATE").is_some() && !program::is_taffrail();
     let descriptions = matrix::descriptions(records || taffrail_e2e::is_thorough());

@@ -11,6 +11,7 @@ async fn prepare(members: usize, seed: u64) -> (Datastore, Workload) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_seed_alone_determines_the_writes() {
     let mut written = Vec::new();
     for (members, seed, per_second) in [(1, 1, 1000), (3, 1, 0), (1, 2, 0)] {

@@ -10,6 +10,7 @@ const SEED: u64 = 1;
 const REVISIONS: i64 = 500;
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn three_members_keep_all_guarantees() {
     let cluster = LocalCluster::three().await;
     let folder = tempfile::tempdir().expect("the temp folder is writable");

@@ -1,4 +1,4 @@
-//! Leaders that are killed.
+//! Leaders that are killed. The simulation (`tests/failover.rs`) checks how long a failover takes.
 
 use std::time::{Duration, Instant};
 
@@ -6,19 +6,13 @@ use taffrail_e2e::cluster::LocalCluster;
 use taffrail_e2e::requests::{With, grant, put, watch};
 use taffrail_e2e::wait;
 
-/// The longest time without writes: the others notice that the leader is gone, and elect another.
-const FAILOVER_MAX: Duration = Duration::from_secs(4);
-
 #[tokio::test]
-async fn writes_continue_soon_after_the_leader_was_killed() {
+async fn writes_continue_after_the_leader_was_killed() {
     let mut cluster = LocalCluster::three().await;
     let (leader, followers) = cluster.roles().await;
     cluster.client(leader).put(put("k", "before")).await;
-    let killed = Instant::now();
     cluster.kill(leader);
     cluster.client(followers[0]).put_when_possible("k", "after").await;
-    let took = killed.elapsed();
-    assert!(took < FAILOVER_MAX, "no write for {took:?}");
     cluster.run_until_up(leader).await;
     wait::until("the old leader to be back", async || {
         let found = cluster

@@ -1,7 +1,5 @@
 //! Leadership transfer, and metrics of leadership.
 
-use std::time::{Duration, Instant};
-
 use taffrail_e2e::cluster::LocalCluster;
 use taffrail_e2e::requests::{get, put};
 use taffrail_e2e::{assert_refusals, wait};
@@ -9,27 +7,20 @@ use taffrail_proto::etcdserverpb::MoveLeaderRequest;
 
 use crate::membership::{add, update};
 
-/// The longest time without a leader if the old one transfers leadership.
-const TRANSFER_MAX: Duration = Duration::from_millis(500);
-const POLL: Duration = Duration::from_millis(5);
-
+/// The simulation (`tests/failover.rs`) checks how long this takes.
 #[tokio::test]
 async fn a_leader_transfers_leadership_before_it_stops() {
     let mut cluster = LocalCluster::three().await;
     let (leader, followers) = cluster.roles().await;
     let follower = cluster.client(followers[0]).clone();
     let before = follower.status().await;
-    let start = Instant::now();
-    let (ended, (took, term)) = tokio::join!(cluster.terminate(leader), async {
-        loop {
-            let now = follower.status().await;
-            if now.leader != 0 && now.leader != before.leader {
-                break (start.elapsed(), now.raft_term);
-            }
-            tokio::time::sleep(POLL).await;
-        }
-    });
-    assert!(took < TRANSFER_MAX, "there was a new leader only after {took:?}");
+    let ended = cluster.terminate(leader).await;
+    let term = wait::until("a new leader", async || {
+        let now = follower.status().await;
+        (now.leader != 0 && now.leader != before.leader).then_some(now.raft_term)
+    })
+    .await;
+    assert!(cluster.log(leader).contains("leadership transfer succeeded"));
     assert_eq!(term, before.raft_term + 1, "one election was enough");
     assert_eq!(ended.expect("it ends in time").status.code(), Some(0));
     follower.put(put("k", "v")).await;

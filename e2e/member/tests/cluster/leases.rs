@@ -5,6 +5,7 @@ use taffrail_e2e::requests::{With, get, grant, put};
 use taffrail_e2e::stopped_thread::StoppedThread;
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn leases_are_renewed_while_the_leader_applies_nothing() {
     let cluster = LocalCluster::three().await;
     let (leader, followers) = cluster.roles().await;
@@ -12,9 +13,7 @@ async fn leases_are_renewed_while_the_leader_applies_nothing() {
     let (leader, follower) = (cluster.client(leader), cluster.client(followers[0]));
     leader.grant(grant(600, 1)).await;
     leader.keep_alive(1).await;
-    let Some(_stopped) = StoppedThread::named("apply", pid) else {
-        return eprintln!("skipped: stopping a thread needs ptrace");
-    };
+    let _stopped = StoppedThread::named("apply", pid).expect("stopping a thread needs ptrace");
     follower.put(put("key", "")).await;
     // More than there are rounds for read barriers, which now all wait for the store.
     for member in [leader, follower, leader, follower] {

@@ -93,6 +93,7 @@ async fn watchers_at_a_follower_receive_all_events_from_before_the_snapshot() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_compaction_that_the_follower_missed_cancels_watchers_of_older_revisions() {
     let mut cluster = with_a_small_log().await;
     let (leader, followers) = cluster.roles().await;

@@ -175,6 +175,7 @@ async fn count_up(client: &Client, adopt: &Helper) -> usize {
 
 /// Neither a short lease ends while many changes are copied, nor are they written one at a time.
 #[tokio::test]
+#[ignore = "slow"]
 async fn many_changes_are_copied_together_while_leases_live() {
     const CHANGES: u64 = 8_000;
     let programs = &programs()[0];
@@ -266,6 +267,7 @@ async fn a_call_without_end_does_not_stop_the_switch() {
 
 /// Wherever it is killed, the next run finishes, and no write is lost.
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_adoption_can_be_killed_at_any_time() {
     for delay_ms in [100, 300, 500, 700] {
         let clusters = clusters(&programs()[0]).await;
@@ -314,6 +316,7 @@ async fn write_until_switched(client: &Client, adopt: &Helper) -> i64 {
 
 /// For a while, nothing arrives between the adoption and one of the clusters.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lost_network_costs_no_write() {
     for (side, delay_ms) in [("old", 300), ("new", 300), ("new", 600)] {
         let Clusters { old, new } = &clusters(&programs()[0]).await;
@@ -599,6 +602,7 @@ async fn leases_that_are_granted_again_and_deletions_larger_than_a_request_are_c
 
 /// Deletions are copied one at a time, so the new cluster only gets level if the clients have to wait for it.
 #[tokio::test]
+#[ignore = "slow"]
 async fn clients_go_on_more_slowly_if_the_new_cluster_cannot_follow() {
     // etcd, if it is built: it sends each revision in a message of its own.
     let clusters = clusters(&programs().into_iter().take(2).next_back().unwrap()).await;

@@ -159,6 +159,7 @@ async fn interrupt(step: &str, fault: Fault) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn no_fault_during_a_switch_divides_the_clients_or_loses_a_write() {
     let stops = [
         Fault::KillPort,

@@ -21,22 +21,26 @@ struct Namespace {
 }
 
 impl Namespace {
-    /// Returns None without root.
-    async fn with(records: &str) -> Option<Self> {
+    async fn with(records: &str) -> Self {
         let name = format!("taffrail-names-{}", std::process::id());
-        if !ip(&["netns", "add", &name]) {
-            eprintln!("skipped: creating a network namespace needs root and iproute2");
-            return None;
-        }
+        assert!(
+            ip(&["netns", "add", &name]),
+            "creating a network namespace needs root and iproute2"
+        );
         std::fs::create_dir_all(folder(&name)).unwrap();
         std::fs::write(folder(&name).join("resolv.conf"), "nameserver 127.0.0.1\n").unwrap();
         assert!(ip(&["-n", &name, "link", "set", "lo", "up"]));
         let mut command = inside(&name);
         command.arg(std::env::current_exe().unwrap()).env(RECORDS, records);
-        command.args(["--exact", "srv_records::name_server", "--ignored", "--nocapture"]);
+        command.args([
+            "--exact",
+            "srv_records::members_and_gateways_find_members_by_srv_records",
+            "--ignored",
+            "--nocapture",
+        ]);
         let server = Helper::spawn(&mut command);
         server.until_logged("answering").await;
-        Some(Self { name, _server: server })
+        Self { name, _server: server }
     }
 
     fn start(&self, args: &[String]) -> Helper {
@@ -67,16 +71,13 @@ fn inside(name: &str) -> Command {
     command
 }
 
-#[test]
-#[ignore = "not a test, but the name server process"]
-fn name_server() {
-    let records = std::env::var(RECORDS).unwrap();
+fn serve_names(records: &str) -> ! {
     let socket = UdpSocket::bind("127.0.0.1:53").unwrap();
     println!("answering");
     let mut question = [0; 512];
     loop {
         let (length, from) = socket.recv_from(&mut question).unwrap();
-        socket.send_to(&answer(&question[..length], &records), from).unwrap();
+        socket.send_to(&answer(&question[..length], records), from).unwrap();
     }
 }
 
@@ -123,11 +124,14 @@ fn name_of(question: &[u8]) -> (String, usize) {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn members_and_gateways_find_members_by_srv_records() {
     let records = "_etcd-server._tcp.example.test=2380,2381,2382;_etcd-client-east._tcp.example.test=2390,2391";
-    let Some(namespace) = Namespace::with(records).await else {
-        return;
-    };
+    // The test starts itself again inside the namespace, as the name server.
+    if let Ok(records) = std::env::var(RECORDS) {
+        serve_names(&records);
+    }
+    let namespace = Namespace::with(records).await;
     let folder = tempfile::tempdir().unwrap();
     let member = |index: u16, domain: &str| {
         let flags = member_flags(folder.path(), &format!("n{index}"), 2390 + index, 2380 + index);

@@ -171,6 +171,7 @@ async fn assert_no_wrong_data(data_dir: &Path, hash: u32, damage: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn damaged_files_never_lead_to_wrong_data() {
     if !program::is_taffrail() {
         return;

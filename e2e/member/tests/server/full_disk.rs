@@ -23,10 +23,9 @@ async fn fill(member: &Member, keys: usize) -> tonic::Status {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn writes_are_refused_until_a_compaction_frees_space() {
-    let Some(disk) = OwnDisk::in_memory(DISK_MIB) else {
-        return eprintln!("skipped: mounting a small disk needs root");
-    };
+    let disk = OwnDisk::in_memory(DISK_MIB).expect("mounting a small disk needs root");
     let small_log = ["--snapshot-count=200", "--snapshot-catchup-entries=100"];
     let member = Member::builder().flags(small_log).data_dir(&disk.path("data"));
     let member = disk.mounted_by(member).start().await;
@@ -45,10 +44,9 @@ async fn writes_are_refused_until_a_compaction_frees_space() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn deletions_do_not_exhaust_a_full_disk_and_free_it_in_parts() {
-    let Some(disk) = OwnDisk::in_memory(DISK_MIB) else {
-        return eprintln!("skipped: mounting a small disk needs root");
-    };
+    let disk = OwnDisk::in_memory(DISK_MIB).expect("mounting a small disk needs root");
     let member = disk
         .mounted_by(Member::builder().data_dir(&disk.path("data")))
         .start()

@@ -30,7 +30,6 @@ mod recorded_changes;
 mod released;
 mod restart;
 mod restore;
-mod rust_client;
 mod slow_requests;
 mod stalled_watchers;
 mod states;

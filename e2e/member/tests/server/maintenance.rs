@@ -88,10 +88,9 @@ async fn change(members: &[Member], dice: &mut Dice, compacted: i64) -> Option<i
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn hashes_are_the_same_as_those_of_etcd() {
-    let (Some(etcd), true) = (program::tool("upstream/etcd"), program::is_taffrail()) else {
-        return;
-    };
+    let etcd = program::etcd();
     let mut members = [Member::builder().program(&etcd).start().await, Member::fresh().await];
     for member in &members {
         member.grant(grant(600, 7)).await;

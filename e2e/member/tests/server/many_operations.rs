@@ -44,7 +44,7 @@ async fn assert_too_many(member: &Member, json: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "slow"]
 async fn many_clients_take_little_more_memory_than_one() {
     assert_many_take_little_more_memory_than_one(async |member, clients| {
         let refusals = send_empty_operations(member, clients, 1_000_000).await;
@@ -54,7 +54,7 @@ async fn many_clients_take_little_more_memory_than_one() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "slow"]
 async fn many_clients_with_json_take_little_more_memory_than_one() {
     let json = empty_ranges(50_000);
     assert_many_take_little_more_memory_than_one(async |member, clients| {

@@ -1,6 +1,4 @@
 //! Migration from etcd and back with snapshots, and by starting on its directory.
-//!
-//! Skipped unless `e2e/tools/build` has built etcd's programs.
 
 use std::path::Path;
 
@@ -51,11 +49,10 @@ async fn migrate(from: &Member, etcdctl: &Path, tool: &Path, program: &Path) -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn all_data_survives_a_migration_to_etcd_and_back() {
-    let tools = ["etcdctl", "etcdutl", "upstream/etcd"].map(program::tool);
-    let ([Some(etcdctl), Some(etcdutl), Some(etcd)], Some(own_tool)) = (tools, snapshot_tool()) else {
-        return;
-    };
+    let [etcdctl, etcdutl, etcd] = ["etcdctl", "etcdutl", "upstream/etcd"].map(program::required);
+    let own_tool = snapshot_tool().unwrap();
     let first = Member::fresh().await;
     fill(&first).await;
     let expected = Data::of(&first, COMPACTED + 1_000).await;
@@ -66,8 +63,9 @@ async fn all_data_survives_a_migration_to_etcd_and_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_directory_of_a_killed_etcd_is_taken_over_even_if_that_is_interrupted() {
-    let versions = program::releases("upstream/etcd").into_iter();
+    let versions = program::required_releases("upstream/etcd").into_iter();
     for (etcd, has_wal_dir) in versions.zip([false, true].repeat(2)).filter(|_| program::is_taffrail()) {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path().join("data");
@@ -99,9 +97,10 @@ async fn the_directory_of_a_killed_etcd_is_taken_over_even_if_that_is_interrupte
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn directories_from_etcdutl_start_unless_several_members_of_etcd_have_run_on_them() {
-    let releases = program::releases("upstream/etcd");
-    for (number, (etcd, etcdutl)) in releases.iter().zip(program::releases("etcdutl")).enumerate() {
+    let releases = program::required_releases("upstream/etcd");
+    for (number, (etcd, etcdutl)) in releases.iter().zip(program::required_releases("etcdutl")).enumerate() {
         if number == 0 {
             start_restored_directories(program::taffrail(), etcd, &etcdutl).await;
         }

@@ -1,6 +1,4 @@
 //! The same random requests, many of them wrong, get the same answers from etcd and from Taffrail.
-//!
-//! Skipped unless `e2e/tools/build` has built etcd.
 
 use bytes::Bytes;
 use taffrail_e2e::random::Random;
@@ -146,10 +144,9 @@ fn without_leases_in_ranges(request: &pb::TxnRequest, answer: &mut pb::TxnRespon
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn random_requests_get_the_answers_of_etcd() {
-    let Some(etcd) = program::tool("upstream/etcd") else {
-        return;
-    };
+    let etcd = program::etcd();
     let builder = || Member::builder().arg("--unsafe-no-fsync");
     let (etcd, taffrail) = (builder().program(&etcd).start().await, builder().start().await);
     let mut requests = Requests {

@@ -167,14 +167,9 @@ fn changes_that_an_earlier_version_recorded_lead_to_its_last_revision() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn three_members_of_an_earlier_version_are_a_cluster_again() {
-    // The same options as below.
     let namespace = ["--map-root-user", "--net", "--pid", "--fork", "--kill-child"];
-    let is_possible = Command::new("unshare").args(namespace).args(["ip", "link"]).output();
-    if !is_possible.is_ok_and(|output| output.status.success()) {
-        eprintln!("skipped: this needs `unshare` and `ip`, and the right to create a network namespace");
-        return;
-    }
     for (folder, Expected { three, .. }) in released() {
         let lines = three.members.iter().map(|(name, url)| format!("{name} {url}\n"));
         std::fs::write(folder.path().join("members"), lines.collect::<String>()).unwrap();

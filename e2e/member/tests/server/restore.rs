@@ -102,10 +102,9 @@ async fn an_existing_data_directory_is_not_overwritten() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn snapshot_status_prints_the_same_as_etcdutl() {
-    let Some(etcdutl) = program::tool("etcdutl") else {
-        return;
-    };
+    let etcdutl = program::required("etcdutl");
     let (_member, _folder, path) = with_snapshot().await;
     let status = ["snapshot", "status", path.to_str().unwrap(), "--write-out=json"];
     let expected = run(&etcdutl, &status).success();

@@ -42,7 +42,7 @@ async fn put(member: &Member, key: &str) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "slow"]
 async fn stalled_clients_cost_little_memory_and_lose_no_events() {
     let watchers: usize = std::env::var("TAFFRAIL_WATCHERS").map_or(1_000, |text| text.parse().unwrap());
     let (stalled_count, live_count) = (watchers / 10, watchers * 9 / 10);

@@ -77,10 +77,9 @@ pub fn flip_bit(file: &Path, at: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn migrate_takes_over_all_data_of_a_killed_etcd() {
-    let (Some(etcd), true) = (program::tool("upstream/etcd"), program::is_taffrail()) else {
-        return;
-    };
+    let etcd = program::etcd();
     let slow_commits = "--backend-batch-interval=60s";
     let mut from = Member::builder().program(&etcd).arg(slow_commits).start().await;
     fill(&from).await;
@@ -99,6 +98,7 @@ async fn migrate_takes_over_all_data_of_a_killed_etcd() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn snapshot_save_writes_a_file_that_etcd_can_restore() {
     if !program::is_taffrail() {
         return;
@@ -112,9 +112,7 @@ async fn snapshot_save_writes_a_file_that_etcd_can_restore() {
     let expected = format!("{hash}, {revision}, 200\n");
     let found = run(program::taffrail(), &["snapshot", "hashkv", &file]).success();
     assert!(found.starts_with(&expected), "{found}");
-    let [Some(etcdutl), Some(etcd)] = ["etcdutl", "upstream/etcd"].map(program::tool) else {
-        return;
-    };
+    let (etcdutl, etcd) = (program::required("etcdutl"), program::etcd());
     for format in ["simple", "json", "table", "fields"] {
         let of = |program: &Path| run(program, &["snapshot", "status", &file, "-w", format]).success();
         assert_eq!(of(program::taffrail()), of(&etcdutl), "{format}");
@@ -175,6 +173,7 @@ async fn log_dump_prints_entries_and_no_command_touches_a_running_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn defragment_frees_disk_space_and_changes_no_data() {
     if !program::is_taffrail() {
         return;

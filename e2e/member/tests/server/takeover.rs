@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use taffrail_e2e::certificates::{TlsClientOptions, Trust};
 use taffrail_e2e::cluster::LocalCluster;
@@ -17,10 +17,6 @@ use crate::stopped_members::{files, flip_bit};
 
 /// With this flag, etcd's last writes are only in its log.
 pub const LONG_TAIL: &str = "--backend-batch-interval=60s";
-
-pub fn newest_etcd() -> Option<PathBuf> {
-    program::tool("upstream/etcd").filter(|_| program::is_taffrail())
-}
 
 /// Short timeouts let etcd start quickly.
 pub fn quick(etcd: &Path) -> MemberBuilder {
@@ -46,8 +42,9 @@ async fn assert_refused(builder: MemberBuilder, advice: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn term_and_index_do_not_go_back_under_the_same_cluster_id() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     let mut old = killed_with_a_key(quick(&etcd)).await;
     old.start().await;
     let before = old.status().await;
@@ -95,8 +92,9 @@ async fn term_and_index_do_not_go_back_under_the_same_cluster_id() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_forced_takeover_keeps_the_peer_url_and_the_cluster_can_grow() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     let [own, other] = [(); 2].map(|()| format!("http://127.0.0.1:{}", ports::free()));
     let mut old = quick(&etcd).arg(LONG_TAIL).start().await;
     let update = MemberUpdateRequest {
@@ -133,8 +131,9 @@ async fn a_forced_takeover_keeps_the_peer_url_and_the_cluster_can_grow() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn unusable_flags_leave_the_directory_to_etcd_and_generated_keys_are_replaced() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     let secure = |builder: MemberBuilder| {
         let client = TlsClientOptions::new(Trust::AnyServer, None).config();
         builder
@@ -180,8 +179,9 @@ async fn unusable_flags_leave_the_directory_to_etcd_and_generated_keys_are_repla
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn linked_data_stays_on_its_disk() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     for (linked, is_converted) in [("member", true), ("member/wal", true), ("member/snap", false)] {
         let mut old = killed_with_a_key(quick(&etcd)).await;
         let (link, target) = (old.data_dir().join(linked), old.data_dir().with_file_name("disk"));
@@ -206,8 +206,9 @@ async fn linked_data_stays_on_its_disk() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_takeover_that_was_interrupted_after_the_exchange_is_finished() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     let old = killed_with_a_key(quick(&etcd)).await;
     let (mut new, dir) = (successor(&old).start().await, old.data_dir());
     new.kill();
@@ -220,8 +221,9 @@ async fn a_takeover_that_was_interrupted_after_the_exchange_is_finished() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_database_without_a_log_is_served_if_it_is_a_snapshot_or_the_start_is_forced() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     let mut old = quick(&etcd).start().await;
     let term = old.put(put("k", "v")).await.header.unwrap().raft_term;
     let mut new = Member::builder().build();
@@ -249,8 +251,9 @@ async fn a_database_without_a_log_is_served_if_it_is_a_snapshot_or_the_start_is_
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn stock_members_exit_when_they_return_after_a_forced_takeover() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     let mut cluster = LocalCluster::of(3).program(&etcd).start().await;
     (0..3).for_each(|member| cluster.kill(member));
     let flags = [
@@ -269,8 +272,9 @@ async fn stock_members_exit_when_they_return_after_a_forced_takeover() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_member_joins_on_the_directory_of_a_stock_etcd_that_could_not() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     let first = Member::fresh().await;
     first.put(put("k", "v")).await;
     let url = format!("http://127.0.0.1:{}", ports::free());

@@ -17,7 +17,7 @@ use taffrail_proto::etcdserverpb as pb;
 
 use crate::data::Data;
 use crate::stopped_members::copy;
-use crate::takeover::{LONG_TAIL, newest_etcd, quick, successor};
+use crate::takeover::{LONG_TAIL, quick, successor};
 
 /// May use the keys from "a" up to "d".
 const ALICE: &str = "alice";
@@ -233,13 +233,14 @@ async fn send_requests(member: &Client, name: &str, kinds: &[u64], mut random: R
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn randomly_killed_directories_equal_the_restart_of_etcd() {
-    let Some(newest) = newest_etcd() else { return };
-    let older = program::tool("3.6/upstream/etcd");
+    let newest = program::etcd();
+    let older = program::required("3.6/upstream/etcd");
     let count = std::env::var("KILLED_DIRECTORIES").map_or(6, |count| count.parse().unwrap());
     let run = async |seed| {
         let mut random = Random::new(seed);
-        let etcd = older.as_ref().filter(|_| seed % 4 == 3).unwrap_or(&newest);
+        let etcd = if seed % 4 == 3 { &older } else { &newest };
         let mut old = with_users(etcd, random.percent(50), random.percent(75)).await;
         // Each run leaves some kinds out, because alarms and changes of roles make most other requests fail.
         let kinds: Vec<_> = (0..KINDS).filter(|_| random.percent(50)).chain(0..4).collect();
@@ -264,8 +265,9 @@ async fn randomly_killed_directories_equal_the_restart_of_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn leases_and_queries_are_replayed_by_the_rules_of_etcd() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     let mut old = with_users(&etcd, true, true).await;
     let outdated = old.log_in(ALICE).await;
     old.log_in(ROOT).await.auth().role_add(role("unrelated")).await.unwrap();
@@ -290,8 +292,9 @@ async fn leases_and_queries_are_replayed_by_the_rules_of_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn entries_with_an_uncertain_result_are_refused() {
-    let Some(etcd) = newest_etcd() else { return };
+    let etcd = program::etcd();
     for case in ["nested write", "failing read", "repeated permission"] {
         let mut old = with_users(&etcd, false, true).await;
         if case == "repeated permission" {

@@ -33,6 +33,7 @@ async fn events_arrive_in_order() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_watcher_of_an_old_revision_receives_old_and_new_events() {
     let member = Member::fresh().await;
     for number in 0..3_000 {

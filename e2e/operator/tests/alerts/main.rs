@@ -24,9 +24,7 @@ async fn start(kubernetes: &Kubernetes, image: Image, replicas: u32, quota: &str
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes: --ignored --nocapture"]
 async fn each_fault_raises_its_alert() {
-    let Some(machine) = Machine::or_skip("pausing members") else {
-        return;
-    };
+    let machine = Machine::required("pausing members");
     let kubernetes = Kubernetes::from_env().await;
     kubernetes.install_operator().await;
     let three = start(&kubernetes, Image::Taffrail, 3, "512Mi").await;

@@ -17,9 +17,7 @@ fn spec() -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes: --ignored --nocapture"]
 async fn a_gibibyte_is_backed_up_and_restored_while_clients_write() {
-    let Some(_machine) = Machine::or_skip("measuring the memory of pods") else {
-        return;
-    };
+    let _machine = Machine::required("measuring the memory of pods");
     let mebibytes = std::env::var("TAFFRAIL_LARGE_MIB")
         .ok()
         .and_then(|text| text.parse().ok());

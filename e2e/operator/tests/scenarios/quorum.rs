@@ -113,10 +113,9 @@ async fn start_recovery_that_gets_stuck(cluster: &Cluster, survivor: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn a_cancelled_recovery_loses_nothing() {
-    let Some(machine) = Machine::or_skip("pausing two members") else {
-        return;
-    };
+    let machine = Machine::required("pausing two members");
     let test = LoadTest::create(Image::Taffrail, json!({})).await;
     let cluster = &test.cluster;
     let names = cluster.member_names().await;

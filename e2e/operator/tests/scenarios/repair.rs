@@ -93,9 +93,7 @@ fn corrupt(folder: &Path) {
 }
 
 async fn corrupt_a_follower(image: Image) {
-    let Some(machine) = Machine::or_skip("corrupting the files of a member") else {
-        return;
-    };
+    let machine = Machine::required("corrupting the files of a member");
     let test = LoadTest::create(image, json!({})).await;
     let cluster = &test.cluster;
     let member = cluster.follower().await;
@@ -111,20 +109,20 @@ async fn corrupt_a_follower(image: Image) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn a_member_with_corrupt_data_is_replaced() {
     corrupt_a_follower(Image::Taffrail).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn a_member_of_stock_etcd_with_corrupt_data_is_replaced() {
     corrupt_a_follower(Image::Stock).await;
 }
 
 /// The disk comes back empty under the same claim and pod, as after the restart of a node with ephemeral local storage.
 async fn empty_each_disk(image: Image) {
-    let Some(machine) = Machine::or_skip("emptying the disk of a member") else {
-        return;
-    };
+    let machine = Machine::required("emptying the disk of a member");
     let test = LoadTest::create(image, json!({"repair": {"replaceAfterSeconds": 30}})).await;
     let cluster = &test.cluster;
     for member in cluster.member_names().await {
@@ -155,11 +153,13 @@ async fn empty_each_disk(image: Image) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn an_empty_disk_of_each_member_in_turn_loses_no_write() {
     empty_each_disk(Image::Taffrail).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn an_empty_disk_of_each_member_of_stock_etcd_in_turn_loses_no_write() {
     empty_each_disk(Image::Stock).await;
 }

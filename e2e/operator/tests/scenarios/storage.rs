@@ -31,10 +31,9 @@ async fn delete(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn volumes_can_grow_change_their_class_and_outlive_the_cluster() {
-    let Some(_machine) = Machine::or_skip("resizing volumes and changing their class") else {
-        return;
-    };
+    let _machine = Machine::required("resizing volumes and changing their class");
     let test = LoadTest::create(Image::Taffrail, json!({})).await;
     let cluster = &test.cluster;
     let pods = cluster.pod_uids().await;

@@ -41,10 +41,9 @@ async fn a_wrong_option_stays_with_one_member_however_long_it_lasts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn refused_changes_and_a_second_operator_restart_nobody_and_deleted_secrets_return() {
-    let Some(_machine) = Machine::or_skip("using a storage class without expansion") else {
-        return;
-    };
+    let _machine = Machine::required("using a storage class without expansion");
     let test = LoadTest::create(Image::Taffrail, json!({"storage": {"className": "other"}})).await;
     let cluster = &test.cluster;
     let pods = cluster.pod_uids().await;
@@ -97,10 +96,9 @@ async fn refused_changes_and_a_second_operator_restart_nobody_and_deleted_secret
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "built-in"), ignore = "needs the built-in cluster")]
 async fn a_full_disk_is_named_and_grows_without_a_quorum() {
-    let Some(machine) = Machine::or_skip("filling a disk") else {
-        return;
-    };
+    let machine = Machine::required("filling a disk");
     let cluster = Cluster::start(Namespace::with_operator().await, Image::Stock, json!({"replicas": 1})).await;
     let (node, member) = cluster.nodes().await.remove(0);
     let folder = machine.data_folder(&cluster, &member).await;

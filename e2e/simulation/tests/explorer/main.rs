@@ -24,6 +24,7 @@ fn random_events_violate_no_oracle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_that_once_failed_pass() {
     let lines = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#'));
     let seeds = lines.filter_map(|line| line.split_whitespace().next());

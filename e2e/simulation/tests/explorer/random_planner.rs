@@ -102,6 +102,7 @@ fn reckless_operator(_: &World) -> Reconcile {
 }
 
 #[test]
+#[ignore = "slow"]
 fn safety_check_alone_prevents_data_loss() {
     let subject = Subject {
         reconcile: reckless_operator,

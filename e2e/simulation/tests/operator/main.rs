@@ -36,6 +36,7 @@ const LATENCY: Latency = Latency {
 
 /// `SIMULATION_SEED` chooses another run. `SIMULATION_TRACE` prints what the operator and the members log.
 #[test]
+#[ignore = "slow"]
 fn clients_lose_nothing_while_the_operator_changes_members_that_replicate() {
     let seed = std::env::var("SIMULATION_SEED").map_or(1, |seed| seed.parse().expect("a number"));
     match std::env::var_os("SIMULATION_TRACE") {

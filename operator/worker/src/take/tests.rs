@@ -230,6 +230,7 @@ async fn crash_at_any_step_leaves_no_manifest_and_the_retry_succeeds() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn lagging_corrupt_or_unreachable_members_are_skipped() {
     let (behind, sound) = (
         FakeMember::with(made_up(1, 1)).await,

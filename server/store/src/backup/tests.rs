@@ -259,17 +259,6 @@ fn sending_ends_when_the_client_disconnects() {
     assert_eq!(chunks, 1);
 }
 
-/// Writes a file to inspect with etcd's own tools. Set TAFFRAIL_BACKUP_SAMPLE to its path.
-#[test]
-fn a_sample_file_is_written_on_request() {
-    let Some(path) = std::env::var_os("TAFFRAIL_BACKUP_SAMPLE") else {
-        return;
-    };
-    let mut source = sample();
-    source.records.push(put(2_000, "leased", 2_000, 1, "v", 7));
-    std::fs::copy(save(&source).path(), path).unwrap();
-}
-
 fn restored(
     path: &std::path::Path,
     options: RestoreOptions,

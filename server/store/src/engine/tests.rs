@@ -116,6 +116,7 @@ impl Filled {
 }
 
 #[test]
+#[ignore = "slow"]
 fn overwritten_values_are_freed_without_room_for_a_copy_of_the_data() {
     for mut filled in [Filled::on_volume(52, false), Filled::on_volume(52, true)] {
         for number in 1..=KEYS {

@@ -45,6 +45,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_store_loaded_from_revisions_reads_like_its_source(steps in steps(), seed: u64) {
         let mut source = Fixture::new();
         let mut model = Model::new();

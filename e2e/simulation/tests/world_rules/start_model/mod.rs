@@ -188,13 +188,14 @@ async fn simulated_members_follow_the_table() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn taffrail_follows_the_table() {
     check_starts(Real::new(program::taffrail()), !program::is_taffrail()).await;
 }
 
 #[tokio::test]
-#[ignore = "needs stock etcd: e2e/tools/build etcd"]
+#[ignore = "needs etcd"]
 async fn stock_etcd_follows_the_table() {
-    let etcd = program::tool("upstream/etcd").expect("e2e/tools/build has built etcd");
+    let etcd = program::etcd();
     check_starts(Real::new(&etcd), true).await;
 }

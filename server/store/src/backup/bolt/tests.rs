@@ -140,6 +140,7 @@ fn a_truncated_file_is_an_error_at_every_length() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn flipped_bytes_never_panic() {
     let bytes = build(&[
         (b"b", numbered(300, 8)),

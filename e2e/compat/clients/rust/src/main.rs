@@ -1,12 +1,17 @@
 //! The `etcd-client` crate.
 
-use etcd_client::{Compare, CompareOp, GetOptions, PutOptions, Txn, TxnOp, WatchOptions};
-use taffrail_e2e::{Member, wait};
+use etcd_client::{Client, Compare, CompareOp, GetOptions, PutOptions, Txn, TxnOp, WatchOptions};
 
-#[tokio::test]
-async fn keys_transactions_and_leases() {
-    let member = Member::fresh().await;
-    let mut client = member.library().await;
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    let mut client = Client::connect(["127.0.0.1:2379"], None).await.unwrap();
+    keys_transactions_and_leases(&mut client).await;
+    println!("ok keys, transactions and leases");
+    watches(&mut client).await;
+    println!("ok watches");
+}
+
+async fn keys_transactions_and_leases(client: &mut Client) {
     let lease = client.lease_grant(600, None).await.unwrap().id();
     let attached = PutOptions::new().with_lease(lease);
     client.put("a", "1", Some(attached)).await.unwrap();
@@ -21,15 +26,12 @@ async fn keys_transactions_and_leases() {
     assert_eq!(client.get("a", None).await.unwrap().count(), 0);
 }
 
-#[tokio::test]
-async fn watches() {
-    let member = Member::fresh().await;
-    let mut client = member.library().await;
+async fn watches(client: &mut Client) {
     let options = WatchOptions::new().with_prev_key();
     let mut stream = client.watch("k", Some(options)).await.unwrap();
     client.put("k", "1", None).await.unwrap();
     loop {
-        let response = wait::timeout("an event", stream.message()).await.unwrap().unwrap();
+        let response = stream.message().await.unwrap().unwrap();
         if let Some(event) = response.events().first() {
             assert_eq!(event.kv().unwrap().value_str().unwrap(), "1");
             return;
