@@ -3,7 +3,7 @@
 //! `accepted_by_etcd.txt` lists etcd's verdicts; it has refused all other chains of the matrix. To record them again:
 //!
 //! ```text
-//! TAFFRAIL_GENERATE=1 TAFFRAIL_BIN=$PWD/target/tools/bin/upstream/etcd cargo test --workspace --test chains same_chains
+//! TAFFRAIL_GENERATE=1 TAFFRAIL_BIN=$PWD/target/tools/bin/upstream/etcd cargo test --workspace --test chains same_chains -- --ignored
 //! ```
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
