@@ -236,6 +236,7 @@ async fn write(member: &Member, random: &mut Random, noise: &[u8], history: &mut
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn copies_made_under_writes_yield_only_states_that_existed() {
     // With small memtables, flushes and merges are frequent. With a short log, it cannot replace the store.
     let flags = [

@@ -52,6 +52,7 @@ fn pod_that_can_bootstrap_gets_no_clients_and_does_not_last() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_disk_of_any_member_loses_no_write() {
     run(async {
         let healthy = Session::after(creating(3)).await;

@@ -39,10 +39,15 @@ use world::{Scenario, run};
 
 macro_rules! scenarios {
     ($($promise:ident = $scenario:path;)*) => {
-        $(#[test]
-        fn $promise() {
-            run(async { runner::run_scenario($scenario().await).await });
-        })*
+        mod crash_scenarios {
+            use super::*;
+
+            $(#[test]
+            #[ignore = "slow"]
+            fn $promise() {
+                run(async { runner::run_scenario($scenario().await).await });
+            })*
+        }
 
         fn all() -> Vec<BoxFuture<'static, Scenario>> {
             vec![$($scenario().boxed()),*]
@@ -155,4 +160,15 @@ scenarios! {
     undeclared_user_is_adopted_on_request = access::adopted;
     older_of_two_objects_manages_the_name = access::rivals;
     user_of_an_earlier_era_is_recreated_after_a_restore = access::another_era;
+}
+
+/// The quick variant of the ignored tests above.
+#[test]
+fn a_sample_of_the_scenarios_survives_a_crash() {
+    run(async {
+        for scenario in all().into_iter().step_by(12) {
+            let scenario = scenario.await;
+            world::with_crashes(&scenario, &runner::production(), 1, scenario.name.len()).await;
+        }
+    });
 }

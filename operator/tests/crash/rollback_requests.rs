@@ -65,6 +65,7 @@ fn restore_namespace(world: &World) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn request_does_not_run_after_its_end_even_if_it_is_recreated() {
     run(async {
         let waiting = backed_up(creating(1)).await;

@@ -59,13 +59,12 @@ pub fn changing(patch: serde_json::Value) -> impl Fn(&World) + Send + Sync + 'st
 /// Crashes per scenario if `CRASH_TESTS` is a number.
 const CRASHES_IN_TURN: usize = 4;
 
-/// By default, the scenario runs once without crashes. `CRASH_TESTS=all` tests every crash, order of two operators and
-/// mishap. A number selects a few of each, and the next number selects others. `CRASH_TESTS=mishaps` tests all mishaps
-/// and no crash.
+/// `CRASH_TESTS=all` tests every crash, order of two operators and mishap. A number, by default 0, selects a few of each,
+/// and the next number selects others. `once` runs the scenario without crashes, and `mishaps` with all mishaps.
 pub async fn run_scenario(scenario: Scenario) {
-    let how = std::env::var("CRASH_TESTS").unwrap_or_default();
+    let how = std::env::var("CRASH_TESTS").unwrap_or_else(|_| "0".into());
     let (crashes_max, turn, orders) = match (how.as_str(), how.parse::<u32>()) {
-        ("" | "once", _) => return run_once(scenario).await,
+        ("once", _) => return run_once(scenario).await,
         ("mishaps", _) => return with_mishaps(&scenario, 0..MISHAPS).await,
         ("all", _) => (usize::MAX, 0, 0..ORDERS),
         (_, Ok(turn)) => {

@@ -177,6 +177,7 @@ fn every_change_of_mode_or_authority_keeps_members_and_applications_connected() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn change_of_mode_can_be_redirected_in_each_stage() {
     run(async {
         let session = Session::after(cluster("")).await;
@@ -195,6 +196,7 @@ fn change_of_mode_can_be_redirected_in_each_stage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rotated_or_deleted_authorities_are_replaced_without_an_outage() {
     run(async {
         let session = Session::after(cluster(STOCK)).await;

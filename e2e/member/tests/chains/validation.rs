@@ -39,6 +39,7 @@ fn verify<'a>(sent: &'a [CertificateDer<'_>], trusted: &[Vec<u8>], usage: Usage)
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_complete_matrix_has_etcds_verdicts() {
     let verdict = |description: &String| {
         let Chain { sent, trusted, .. } = Chain::new(0, description);

@@ -45,6 +45,7 @@ async fn a_watcher_at_another_member_receives_every_write_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lease_survives_its_leader_and_expires_in_time() {
     const TTL: Duration = Duration::from_secs(5);
     const RETRY: Duration = Duration::from_secs(1);

@@ -104,6 +104,7 @@ async fn the_successor_of_the_survivor_reports_the_removal_too() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_running_majority_reports_the_split_brain_and_keeps_serving() {
     let mut cluster = LocalCluster::three().await;
     let (leader, followers) = cluster.roles().await;

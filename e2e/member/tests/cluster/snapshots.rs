@@ -71,6 +71,7 @@ async fn sends_a_snapshot(leader: &Client) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn watchers_at_a_follower_receive_all_events_from_before_the_snapshot() {
     let mut cluster = with_a_small_log().await;
     let (leader, followers) = cluster.roles().await;

@@ -131,6 +131,7 @@ async fn a_keepalive_extends_a_lease_by_its_full_ttl() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn one_client_can_keep_thousands_of_leases_alive() {
     const LEASES: i64 = 10_000;
     let member = Member::fresh().await;

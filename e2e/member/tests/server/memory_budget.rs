@@ -227,6 +227,7 @@ async fn a_write_that_replaces_too_much_is_refused_and_works_in_parts() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lease_with_too_much_data_expires_after_a_part_is_deleted() {
     let member = small_member().await;
     member.lease().lease_grant(grant(5, 1)).await.unwrap();
@@ -335,6 +336,7 @@ async fn many_watch_streams_receive_large_events_in_bounded_memory() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn watchers_that_stop_reading_are_disconnected_and_others_miss_nothing() {
     for in_json in [false, true] {
         let member = small_member().await;

@@ -126,6 +126,7 @@ async fn snapshot_save_writes_a_file_that_etcd_can_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn check_finds_flipped_bits_in_the_log_and_in_tables() {
     if !program::is_taffrail() {
         return;

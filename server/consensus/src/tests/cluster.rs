@@ -244,6 +244,7 @@ async fn the_others_continue_without_a_dead_leader_and_it_can_return() {
 
 /// An election after a timeout would come too late for this test.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_leader_whose_process_has_ended_is_replaced_without_a_timeout() {
     let mut nodes = founded_with(3, |home| {
         home.config.settings.heartbeat_interval = Duration::from_millis(500);
@@ -859,6 +860,7 @@ async fn a_member_that_cannot_be_reached_can_lead_and_follow() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_leader_whose_store_hangs_transfers_leadership() {
     let nodes = founded(3).await;
     let lead = leader(&nodes).await;

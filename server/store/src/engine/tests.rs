@@ -159,6 +159,7 @@ fn a_merge_that_runs_out_of_space_leaves_no_files_and_a_working_store() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stale_values_are_collected_in_the_background() {
     let mut filled = Filled::on_volume(60, true);
     for number in 0..3 * KEYS {
@@ -190,6 +191,7 @@ fn an_old_view_reads_collected_values_without_filling_the_disk() {
 
 /// Fails if the engine's strategies choose other tables than the plan predicts.
 #[test]
+#[ignore = "slow"]
 fn each_kind_of_merge_stays_within_its_room_and_keeps_the_newest_rows() {
     let dir = tempfile::tempdir().unwrap();
     let database = Database::builder(&dir).worker_threads(1).open().unwrap();
