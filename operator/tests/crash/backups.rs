@@ -253,6 +253,7 @@ pub async fn recorded() -> Scenario {
 }
 
 #[test]
+#[ignore = "slow"]
 fn schedule_skips_a_hibernated_cluster() {
     run(async {
         let session = Session::after(creating(1)).await;

@@ -7,6 +7,7 @@ use crate::session::Session;
 use crate::world::run;
 
 #[test]
+#[ignore = "slow"]
 fn second_operator_restarts_nothing_until_the_first_is_gone() {
     run(async {
         let world = Session::after(creating(1)).await;

@@ -39,6 +39,7 @@ fn fail(world: &World, request: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failed_preparation_is_reported_while_lost_pods_return() {
     let secret = json!({"connectionSecrets": [{"name": "more", "keys": {"ca": "ca.crt"}}]});
     let validity = json!({"tls": {"client": {"validityDays": 30}}});

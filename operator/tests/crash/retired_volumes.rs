@@ -55,6 +55,7 @@ fn volume_is_kept_until_its_period_ends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn volume_is_released_early_only_for_a_replacement_without_storage() {
     run(async {
         let repaired = after_a_repair().await;

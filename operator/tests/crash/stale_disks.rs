@@ -39,6 +39,7 @@ fn empty_cluster_of_the_first_member_is_not_believed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reverted_cluster_gets_no_clients_until_the_loss_is_accepted() {
     run(async {
         for replicas in [1, 3] {

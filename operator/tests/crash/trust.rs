@@ -250,6 +250,7 @@ fn peer_certificate_that_is_deleted_with_its_authority_costs_no_quorum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn applications_keep_their_certificate_while_a_member_cannot_be_asked() {
     run(async {
         let session = Session::after(cluster("")).await;

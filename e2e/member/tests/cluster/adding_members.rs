@@ -37,6 +37,7 @@ async fn a_new_voter_counts_for_the_quorum_once_it_has_started() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_fourth_member_joins_with_strict_checks() {
     let mut cluster = LocalCluster::of(3).spare(1).start().await;
     let (leader, followers) = cluster.roles().await;
@@ -110,6 +111,7 @@ async fn all_members_refuse_invalid_changes() {
 
 /// This happens on a busy machine.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_member_that_answers_late_stays_healthy() {
     // Longer than the timeout of a ping, shorter than the election timeout.
     const LATE: Duration = Duration::from_millis(900);

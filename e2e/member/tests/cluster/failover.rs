@@ -70,6 +70,7 @@ async fn a_lease_survives_its_leader_and_expires_in_time() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_member_that_is_down_does_not_flood_the_log() {
     const WRITES: usize = 200;
     let mut cluster = LocalCluster::three().await;

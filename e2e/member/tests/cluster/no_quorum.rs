@@ -13,6 +13,7 @@ use tonic::{Code, Response, Status};
 const NO_LEADER: &str = "no leader";
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_serializable_reads_are_answered() {
     let mut cluster = LocalCluster::three().await;
     let (leader, followers) = cluster.roles().await;

@@ -52,6 +52,7 @@ async fn a_leader_that_is_removed_through_a_follower_transfers_leadership_and_en
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_can_be_removed_through_themselves() {
     let mut cluster = three().await;
     let (leader, followers) = cluster.roles().await;

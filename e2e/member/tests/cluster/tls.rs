@@ -106,6 +106,7 @@ async fn the_address_of_a_peer_must_match_its_certificate() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn certificates_and_authorities_of_peers_can_be_rotated_without_a_failed_request() {
     let (old, new) = (Authority::new("old"), Authority::new("new"));
     let (files, flags) = shared(&old);

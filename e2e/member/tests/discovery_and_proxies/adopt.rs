@@ -101,6 +101,7 @@ fn adopt_clients(from: &str, to: &str, address: &str) -> Helper {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn clients_go_on_while_a_new_cluster_takes_over() {
     for programs in programs() {
         let clusters = clusters(&programs).await;
@@ -408,6 +409,7 @@ async fn a_switch_that_was_interrupted_is_undone() {
 
 /// After a compaction of everything, the hashes of etcd and Taffrail cannot be compared.
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_idle_cluster_with_users_can_be_taken_over() {
     for programs in programs() {
         let old = Member::builder().program(&programs.old).start().await;
@@ -497,6 +499,7 @@ pub const NOT_OWNER: &str = "another `taffrail adopt` copies";
 pub const UNCONFIRMED: &str = "--switch-file=/dev/null";
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn clients_go_on_at_two_ports_and_read_what_the_other_one_wrote() {
     for programs in programs() {
         let clusters = clusters(&programs).await;

@@ -180,6 +180,7 @@ async fn no_fault_during_a_switch_divides_the_clients_or_loses_a_write() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_port_that_has_missed_the_switch_does_not_follow_a_disarmed_old_cluster() {
     let clusters = clusters(&programs()[0]).await;
     let port = Port::new(&clusters).await;

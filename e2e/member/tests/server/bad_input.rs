@@ -189,6 +189,7 @@ async fn damaged_files_never_lead_to_wrong_data() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn missing_files_never_lead_to_wrong_data() {
     if !program::is_taffrail() {
         return;

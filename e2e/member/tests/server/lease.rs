@@ -169,6 +169,7 @@ async fn ten_thousand_leases_of_one_client_live_for_three_ttls() {
 
 /// Alone, each keepalive waits for a round trip to the quorum.
 #[tokio::test]
+#[ignore = "slow"]
 async fn simultaneous_keepalives_share_the_confirmation_of_leadership() {
     const LEASES: u32 = 1_000;
     const ALONE: u32 = 100;

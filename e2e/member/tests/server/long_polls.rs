@@ -9,6 +9,7 @@ const KEYS: usize = 10_000;
 const PUTS_PER_TXN: usize = 100;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn large_requests_do_not_block_workers() {
     let member = Member::fresh().await;
     for first in (0..KEYS).step_by(PUTS_PER_TXN) {

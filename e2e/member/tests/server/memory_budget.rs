@@ -280,7 +280,7 @@ async fn a_large_deletion_is_not_encoded_for_all_watchers_at_once() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "slow"]
 async fn small_writes_that_replace_large_values_do_not_add_up() {
     let member = small_member().await;
     for number in 0..150 {

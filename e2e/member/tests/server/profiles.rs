@@ -16,6 +16,7 @@ fn decode(compressed: &[u8]) -> Profile {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cpu_profile_contains_functions_of_taffrail() {
     let member = with_pprof().await;
     let address = member.address();

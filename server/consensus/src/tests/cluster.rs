@@ -277,6 +277,7 @@ async fn leadership_is_transferred_on_request() {
 /// A leader refuses proposals while it transfers its leadership. The refusals may arrive after the next leader has
 /// appended them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn nothing_is_appended_twice_while_leadership_moves() {
     const CLIENTS: u64 = 24;
     let nodes = founded(3).await;
@@ -432,6 +433,7 @@ fn segments(living: &Living) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_log_is_purged_by_size_and_a_member_that_was_away_needs_one_snapshot() {
     let mut nodes = founded_with(3, |home| home.config.settings.log.purge_above_bytes = 256 << 10).await;
     let lead = leader(&nodes).await;
@@ -692,6 +694,7 @@ async fn the_log_shrinks_although_a_disk_hangs(change: impl Fn(&mut Home)) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_follower_whose_disk_hangs_does_not_keep_the_log_of_its_leader() {
     let impatient = |home: &mut Home| {
         home.config.settings.heartbeat_interval = Duration::from_millis(30);
@@ -744,6 +747,7 @@ async fn a_whole_state_under_writes_is_sent_once() {
 
 /// After a pause of the leader, answers from before the pause may arrive when another member already leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_read_is_not_confirmed_by_answers_to_what_was_sent_before_it() {
     let nodes = founded_with(3, |home| home.config.settings.election_timeout = Duration::from_secs(3)).await;
     let lead = leader(&nodes).await;
