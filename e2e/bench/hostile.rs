@@ -108,5 +108,6 @@ fn print_reactions(name: &str, reactions: Option<Reactions>) -> bool {
 }
 
 fn print_skipped(name: &str) {
+    assert!(std::env::var_os("CI").is_none(), "{name} needs root and loop devices");
     println!("| {name} | skipped: a disk that hangs needs root and loop devices |");
 }

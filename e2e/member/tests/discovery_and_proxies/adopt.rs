@@ -38,23 +38,27 @@ pub struct Programs {
     restore: PathBuf,
 }
 
+pub fn only_taffrail() -> Programs {
+    let [old, new, restore] = [program::taffrail(); 3].map(PathBuf::from);
+    Programs { old, new, restore }
+}
+
 /// Taffrail takes over from itself and from all releases of etcd that were built, and etcd takes over from Taffrail.
 pub fn programs() -> Vec<Programs> {
     let taffrail = program::taffrail().to_path_buf();
-    let mut etcd = program::releases("upstream/etcd");
+    let mut etcd = program::required_releases("upstream/etcd");
     etcd.retain(|program| !program.ends_with("3.4/upstream/etcd"));
-    let from = std::iter::once(taffrail.clone()).chain(etcd).map(|old| Programs {
+    let from = etcd.into_iter().map(|old| Programs {
         old,
         new: taffrail.clone(),
         restore: taffrail.clone(),
     });
-    let back = program::tool("upstream/etcd").zip(program::tool("etcdutl"));
-    let back = back.map(|(new, restore)| Programs {
+    let back = Programs {
         old: taffrail.clone(),
-        new,
-        restore,
-    });
-    from.chain(back).collect()
+        new: program::etcd(),
+        restore: program::required("etcdutl"),
+    };
+    std::iter::once(only_taffrail()).chain(from).chain([back]).collect()
 }
 
 /// Starts an old cluster, and a new one from its snapshot.
@@ -101,7 +105,7 @@ fn adopt_clients(from: &str, to: &str, address: &str) -> Helper {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "needs etcd"]
 async fn clients_go_on_while_a_new_cluster_takes_over() {
     for programs in programs() {
         let clusters = clusters(&programs).await;
@@ -179,7 +183,7 @@ async fn count_up(client: &Client, adopt: &Helper) -> usize {
 #[ignore = "slow"]
 async fn many_changes_are_copied_together_while_leases_live() {
     const CHANGES: u64 = 8_000;
-    let programs = &programs()[0];
+    let programs = &only_taffrail();
     let old = Member::builder().program(&programs.old).start().await;
     let new = restored(programs, &old).await;
     old.grant(grant(2, 7)).await;
@@ -214,7 +218,7 @@ async fn many_changes_are_copied_together_while_leases_live() {
 /// A client may have renewed its lease on the old cluster just before.
 #[tokio::test]
 async fn leases_have_their_full_time_after_the_switch() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     let folder = tempfile::tempdir().unwrap();
     let switch = folder.path().join("switch");
     std::fs::write(&switch, "").unwrap();
@@ -231,7 +235,7 @@ async fn leases_have_their_full_time_after_the_switch() {
 /// A client has begun a call, and its network is gone.
 #[tokio::test]
 async fn a_call_without_end_does_not_stop_the_switch() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     let folder = tempfile::tempdir().unwrap();
     let switch = folder.path().join("switch");
     std::fs::write(&switch, "").unwrap();
@@ -271,7 +275,7 @@ async fn a_call_without_end_does_not_stop_the_switch() {
 #[ignore = "slow"]
 async fn an_adoption_can_be_killed_at_any_time() {
     for delay_ms in [100, 300, 500, 700] {
-        let clusters = clusters(&programs()[0]).await;
+        let clusters = clusters(&only_taffrail()).await;
         clusters.old.put(put("counter", "0")).await;
         let address = format!("127.0.0.1:{}", ports::free());
         let flags = ["--switch", &format!("--listen-addr={address}")];
@@ -320,7 +324,7 @@ async fn write_until_switched(client: &Client, adopt: &Helper) -> i64 {
 #[ignore = "slow"]
 async fn a_lost_network_costs_no_write() {
     for (side, delay_ms) in [("old", 300), ("new", 300), ("new", 600)] {
-        let Clusters { old, new } = &clusters(&programs()[0]).await;
+        let Clusters { old, new } = &clusters(&only_taffrail()).await;
         let port = ports::free();
         let behind = if side == "old" { old.address() } else { new.address() };
         let args = [
@@ -356,7 +360,7 @@ async fn a_lost_network_costs_no_write() {
 async fn members_of_the_old_cluster_may_die_meanwhile() {
     let mut old = LocalCluster::three().await;
     old.client(0).put(put("k", "v")).await;
-    let new = restored(&programs()[0], old.client(0)).await;
+    let new = restored(&only_taffrail(), old.client(0)).await;
     let address = format!("127.0.0.1:{}", ports::free());
     let adopt = adopt_clients(&old.client_urls().join(","), &new.address(), &address);
     adopt.until_logged("serving clients").await;
@@ -369,7 +373,7 @@ async fn members_of_the_old_cluster_may_die_meanwhile() {
 /// Neither a disarmed alarm, nor the end of the old cluster, nor a second program sends clients back.
 #[tokio::test]
 async fn a_finished_switch_stays() {
-    let Clusters { mut old, new } = clusters(&programs()[0]).await;
+    let Clusters { mut old, new } = clusters(&only_taffrail()).await;
     let addresses = (old.address(), new.address());
     let serve = async || {
         let address = format!("127.0.0.1:{}", ports::free());
@@ -394,6 +398,7 @@ async fn a_finished_switch_stays() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_switch_that_was_interrupted_is_undone() {
     for programs in programs() {
         let clusters = clusters(&programs).await;
@@ -409,7 +414,7 @@ async fn a_switch_that_was_interrupted_is_undone() {
 
 /// After a compaction of everything, the hashes of etcd and Taffrail cannot be compared.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "needs etcd"]
 async fn an_idle_cluster_with_users_can_be_taken_over() {
     for programs in programs() {
         let old = Member::builder().program(&programs.old).start().await;
@@ -430,7 +435,7 @@ async fn an_idle_cluster_with_users_can_be_taken_over() {
 
 #[tokio::test]
 async fn clusters_that_do_not_fit_are_refused() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     let Clusters { old, new } = &clusters;
     old.put(put("k", "old")).await;
     new.put(put("k", "new")).await;
@@ -462,7 +467,7 @@ async fn clusters_with_the_same_id_are_refused() {
 
 #[tokio::test]
 async fn clusters_are_compared_again_even_if_that_takes_longer_than_the_pause() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     let file = tempfile::NamedTempFile::new().unwrap();
     let adopt = clusters.adopt(&["--max-pause=1ms", &format!("--switch-file={}", file.path().display())]);
     adopt.until_logged("the new cluster is level").await;
@@ -499,7 +504,7 @@ pub const NOT_OWNER: &str = "another `taffrail adopt` copies";
 pub const UNCONFIRMED: &str = "--switch-file=/dev/null";
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "needs etcd"]
 async fn clients_go_on_at_two_ports_and_read_what_the_other_one_wrote() {
     for programs in programs() {
         let clusters = clusters(&programs).await;
@@ -525,7 +530,7 @@ async fn clients_go_on_at_two_ports_and_read_what_the_other_one_wrote() {
 
 #[tokio::test]
 async fn a_paused_owner_is_replaced_and_never_reads_the_old_cluster_again() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     let (mut owner, first) = clusters.port(UNCONFIRMED, LEVEL).await;
     let (other, second) = clusters.port("--switch", NOT_OWNER).await;
     first.put(put("k", "before")).await;
@@ -540,7 +545,7 @@ async fn a_paused_owner_is_replaced_and_never_reads_the_old_cluster_again() {
 
 #[tokio::test]
 async fn an_abandoned_adoption_leaves_no_trace_and_never_switches() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     let (adopt, client) = clusters.port(UNCONFIRMED, LEVEL).await;
     clusters.old.raise(AlarmType::Corrupt, FENCE).await;
     clusters.adopt(&["--abandon"]).exit().await.success();
@@ -556,7 +561,7 @@ async fn an_abandoned_adoption_leaves_no_trace_and_never_switches() {
 
 #[tokio::test]
 async fn a_switch_cannot_be_abandoned_and_later_writes_to_the_old_cluster_are_reported() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     clusters.adopt(&["--switch"]).exit().await.success();
     disarm(&clusters.old).await;
     for cluster in [&clusters.old, &clusters.new, &clusters.new] {
@@ -575,10 +580,10 @@ async fn a_switch_cannot_be_abandoned_and_later_writes_to_the_old_cluster_are_re
 /// The snapshot of an adopted cluster contains the record of its own switch.
 #[tokio::test]
 async fn the_way_back_waits_for_its_own_confirmation() {
-    let there = clusters(&programs()[0]).await;
+    let there = clusters(&only_taffrail()).await;
     there.adopt(&["--switch"]).exit().await.success();
     let back = Clusters {
-        new: restored(&programs()[0], &there.new).await,
+        new: restored(&only_taffrail(), &there.new).await,
         old: there.new,
     };
     let (_adopt, client) = back.port(UNCONFIRMED, LEVEL).await;
@@ -588,7 +593,7 @@ async fn the_way_back_waits_for_its_own_confirmation() {
 
 #[tokio::test]
 async fn leases_that_are_granted_again_and_deletions_larger_than_a_request_are_copied() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     let Clusters { old, new } = &clusters;
     old.revoke(1).await;
     old.grant(grant(3_000, 1)).await;
@@ -605,10 +610,10 @@ async fn leases_that_are_granted_again_and_deletions_larger_than_a_request_are_c
 
 /// Deletions are copied one at a time, so the new cluster only gets level if the clients have to wait for it.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "needs etcd"]
 async fn clients_go_on_more_slowly_if_the_new_cluster_cannot_follow() {
     // etcd, if it is built: it sends each revision in a message of its own.
-    let clusters = clusters(&programs().into_iter().take(2).next_back().unwrap()).await;
+    let clusters = clusters(&programs()[1]).await;
     let switch = tempfile::NamedTempFile::new().unwrap();
     let address = format!("127.0.0.1:{}", ports::free());
     let adopt = clusters.adopt(&[

@@ -10,7 +10,7 @@ use taffrail_e2e::requests::{get, put};
 use taffrail_e2e::{Client, assert_refusals, is_thorough, ports, wait};
 use tokio::time::{sleep, timeout};
 
-use crate::adopt::{Clusters, FENCED, LEVEL, NOT_OWNER, SWITCHED, UNCONFIRMED, adopt, clusters, disarm, programs};
+use crate::adopt::{Clusters, FENCED, LEVEL, NOT_OWNER, SWITCHED, UNCONFIRMED, adopt, clusters, disarm, only_taffrail};
 
 /// As they are logged.
 const STEPS: [&str; 5] = [
@@ -83,7 +83,7 @@ async fn write_and_read(writer: &Client, reader: &Client, written: &RefCell<Vec<
 }
 
 async fn interrupt(step: &str, fault: Fault) {
-    let mut clusters = clusters(&programs()[0]).await;
+    let mut clusters = clusters(&only_taffrail()).await;
     let ports = [Port::new(&clusters).await, Port::new(&clusters).await];
     let switch = tempfile::NamedTempFile::new().unwrap();
     let flag = format!("--switch-file={}", switch.path().display());
@@ -182,7 +182,7 @@ async fn no_fault_during_a_switch_divides_the_clients_or_loses_a_write() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_port_that_has_missed_the_switch_does_not_follow_a_disarmed_old_cluster() {
-    let clusters = clusters(&programs()[0]).await;
+    let clusters = clusters(&only_taffrail()).await;
     let port = Port::new(&clusters).await;
     let cut_off = port.serve(&[UNCONFIRMED, "--max-pause=100ms"], LEVEL).await;
     port.networks[1].cut();

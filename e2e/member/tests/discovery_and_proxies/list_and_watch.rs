@@ -16,7 +16,7 @@ const CLIENTS: usize = 40;
 const LISTS_BETWEEN_BREAKS: usize = 130;
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "needs etcd"]
 async fn no_event_is_lost_between_a_list_and_its_watch() {
     for programs in programs() {
         let Clusters { old, new } = &clusters(&programs).await;

@@ -91,9 +91,9 @@ async fn write(member: &Client, leases: [i64; 2]) -> i64 {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_lost_cluster_is_restored_to_any_revision() {
-    let etcd = program::tool("upstream/etcd");
-    for program in [program::taffrail().to_path_buf()].into_iter().chain(etcd) {
+    for program in [program::taffrail().to_path_buf(), program::etcd()] {
         let member = Member::builder().program(&program).start().await;
         member.put(put("old", "v")).await;
         let recording = Recording::start(&member, &[]).await;
