@@ -52,7 +52,8 @@ pub struct Restore {
     /// Compact all revisions of the snapshot, so that watchers have to read everything again.
     #[serde(default = "yes")]
     pub mark_compacted: bool,
-    /// Settings of the pod that restores the backup.
+    /// Settings of the pod that restores the backup. The service account, proxy, labels and annotations default to
+    /// those of the EtcdBackup or schedule.
     #[serde(default)]
     pub pod: BackupPod,
 }
@@ -141,16 +142,20 @@ pub enum AdoptionPhase {
 /// Where to restore from. Set exactly one field.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("[has(self.backupName), has(self.scheduleName), has(self.object), has(self.cluster)].filter(one, one).size() == 1").message("must have exactly one of backupName, scheduleName, object and cluster"))]
+#[x_kube(validation = Rule::new("[has(self.backupName), has(self.scheduleName), has(self.folder), has(self.object), has(self.cluster)].filter(one, one).size() == 1").message("must have exactly one of backupName, scheduleName, folder, object and cluster"))]
 pub struct RestoreSource {
     /// An EtcdBackup in this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub backup_name: Option<String>,
-    /// The newest good backup of an EtcdBackupSchedule in this namespace.
+    /// The newest good backup of an EtcdBackupSchedule in this namespace. If no EtcdBackup fits, its store is searched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub schedule_name: Option<String>,
+    /// The folder of a schedule in a store: its newest intact backup and all recorded changes, or the moment in `until`.
+    /// It needs no EtcdBackup or EtcdBackupSchedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<RestoreFolder>,
     /// An object in a store: a backup whose EtcdBackup was deleted, or a plain snapshot of any etcd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<RestoreObject>,
@@ -194,6 +199,23 @@ pub struct RestoreObject {
     pub encryption: Option<Encryption>,
 }
 
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreFolder {
+    /// The store that contains the folder.
+    pub target: BackupTarget,
+    /// `NAMESPACE/CLUSTER/SCHEDULE`, without the target's prefix.
+    #[schemars(length(min = 1, max = 1024))]
+    pub path: String,
+    /// The history to restore, as `kubectl taffrail backups` prints it. Needed only if several have the wanted moment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    pub history: Option<String>,
+    /// How to decrypt the backups: only `identitySecretRef` is used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
+}
+
 impl RestoreObject {
     /// The Secret with the key to decrypt the object.
     pub fn identity_secret(&self) -> Option<&str> {
@@ -212,13 +234,16 @@ pub struct RestoreStatus {
     /// The object that is restored. It was chosen when the restore began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<RestoreObject>,
+    /// The folder from which the restore pod chooses a backup instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<RestoreFolder>,
     /// The running cluster whose data is copied instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<RunningCluster>,
     /// The EtcdBackup that the object belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_name: Option<String>,
-    /// The artifact of that EtcdBackup.
+    /// The artifact of that EtcdBackup, or the backup that was restored from the folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact: Option<Artifact>,
     /// The last revision or moment to restore.
@@ -241,6 +266,7 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_generation: Option<i64>,
     /// Why the last attempt failed. `PerhapsIncomplete`: it succeeded, but the last changes before `until` may be missing.
+    /// `ChangesLeftOut`: it succeeded, but the store has later changes that were not requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// What happened, and what to do.
@@ -258,10 +284,20 @@ pub struct RestoreStatus {
 }
 
 impl RestoreStatus {
-    /// The key of the object, or the endpoints of the running cluster.
+    /// The object, or the folder with its path as the key.
+    pub fn stored(&self) -> Option<RestoreObject> {
+        let folder = self.folder.clone().map(|folder| RestoreObject {
+            target: folder.target,
+            key: folder.path,
+            encryption: folder.encryption,
+        });
+        self.object.clone().or(folder)
+    }
+
+    /// The key of the object or folder, or the endpoints of the running cluster.
     pub fn source(&self) -> String {
-        match (&self.object, &self.cluster) {
-            (Some(object), _) => object.key.clone(),
+        match (self.stored(), &self.cluster) {
+            (Some(object), _) => object.key,
             (None, Some(cluster)) => cluster.endpoints.join(","),
             (None, None) => String::new(),
         }

@@ -87,6 +87,11 @@ impl fmt::Display for PointInTime {
 }
 
 impl PointInTime {
+    /// Everything that is stored.
+    pub fn latest() -> Self {
+        "9999-01-01T00:00:00Z".parse().expect("it is a time")
+    }
+
     /// Returns whether something that happened at this revision and time is to be restored.
     pub fn includes(&self, revision: i64, time: Timestamp) -> bool {
         self.revision.is_none_or(|last| revision <= last) && self.time.as_ref().is_none_or(|last| time <= last.0)
@@ -96,9 +101,15 @@ impl PointInTime {
 impl Artifact {
     /// Returns whether the backup has nothing from after this point in time.
     pub fn is_before(&self, until: &PointInTime) -> bool {
+        let (revision, time) = self.latest_content();
+        until.includes(revision, time)
+    }
+
+    /// Returns the latest revision and time from which the backup may have data.
+    pub fn latest_content(&self) -> (i64, Timestamp) {
         let taken_at = self.taken_at.parse().unwrap_or(Timestamp::MAX);
         let start = taken_at.saturating_add(SNAPSHOT_START).unwrap_or(Timestamp::MAX);
-        until.includes(self.last_revision.max(self.revision), start)
+        (self.last_revision.max(self.revision), start)
     }
 }
 

@@ -50,6 +50,9 @@ pub const KEPT_SINCE: &str = "etcd.taffrail.dev/kept-since";
 pub const RETRY_ROLLOUT: &str = "etcd.taffrail.dev/retry-rollout";
 /// Label of an EtcdBackup: the EtcdBackupSchedule that created it.
 pub const SCHEDULE: &str = "etcd.taffrail.dev/schedule";
+/// Annotation of an EtcdBackup: its name and the key of its stored object, as `NAME/KEY`. If the EtcdBackup is recreated
+/// without its status, it refers to that object again instead of taking a new backup.
+pub const STORED_AS: &str = "etcd.taffrail.dev/stored-as";
 /// Label of EtcdBackups that a schedule has created: the name of their cluster.
 pub const BACKED_UP: &str = "etcd.taffrail.dev/backed-up";
 /// Label of Jobs and pods: UID of the EtcdBackup, EtcdBackupSchedule or EtcdCluster that they work for.

@@ -7,7 +7,13 @@ use std::sync::OnceLock;
 /// The program under test: `TAFFRAIL_BIN`, or `taffrail` of the same build as this test.
 pub fn taffrail() -> &'static Path {
     static FOUND: OnceLock<PathBuf> = OnceLock::new();
-    FOUND.get_or_init(|| std::env::var_os("TAFFRAIL_BIN").map_or_else(build, PathBuf::from))
+    FOUND.get_or_init(|| std::env::var_os("TAFFRAIL_BIN").map_or_else(|| build("taffrail"), PathBuf::from))
+}
+
+/// The kubectl plugin of the same build as this test.
+pub fn plugin() -> &'static Path {
+    static FOUND: OnceLock<PathBuf> = OnceLock::new();
+    FOUND.get_or_init(|| build("kubectl-taffrail"))
 }
 
 /// Returns false if the program under test is etcd, run to check the tests themselves.
@@ -46,13 +52,13 @@ pub fn releases(name: &str) -> Vec<PathBuf> {
     paths.iter().filter_map(|path| tool(path)).collect()
 }
 
-/// Builds `taffrail`, because cargo builds a package's programs only for that package's own tests. If nothing has changed,
+/// Builds a binary, because cargo builds a package's programs only for that package's own tests. If nothing has changed,
 /// cargo only compares file times.
-fn build() -> PathBuf {
+fn build(name: &str) -> PathBuf {
     let dir = profile_dir();
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()));
     cargo
-        .args(["build-for-tests", "--quiet", "--bin=taffrail"])
+        .args(["build-for-tests", "--quiet", "--bin", name])
         .current_dir(env!("CARGO_MANIFEST_DIR"));
     // The folder of the profile `dev` is called debug.
     if let Some(profile) = dir.file_name().filter(|name| *name != "debug") {
@@ -66,7 +72,7 @@ fn build() -> PathBuf {
         }
     }
     let built = cargo.status().is_ok_and(|status| status.success());
-    let program = dir.join("taffrail");
+    let program = dir.join(name);
     assert!(built && program.is_file(), "cannot build {}", program.display());
     program
 }

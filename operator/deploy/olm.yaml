@@ -190,6 +190,7 @@ spec:
           - list
           - watch
           - create
+          - patch
           - delete
         - apiGroups:
           - etcd.taffrail.dev

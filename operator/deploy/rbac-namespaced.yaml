@@ -35,6 +35,7 @@ rules:
   - list
   - watch
   - create
+  - patch
   - delete
 - apiGroups:
   - etcd.taffrail.dev

@@ -40,7 +40,7 @@ pub const RULES: [Rule; 19] = [
     rule(
         "etcd.taffrail.dev",
         &["etcdbackups"],
-        &["get", "list", "watch", "create", "delete"],
+        &["get", "list", "watch", "create", "patch", "delete"],
     ),
     rule("etcd.taffrail.dev", &["etcdbackupschedules"], &["get", "list", "watch"]),
     // Annotations of a cluster can request a rollback.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use taffrail_changes::parse_time;
 use taffrail_crds::PointInTime;
 
 use crate::target::TargetFlags;
@@ -17,8 +18,14 @@ Exit codes:
   2  the command line or the requested object is invalid
   3  a named object does not exist, or the CRDs are not installed
   4  permission denied
-  5  the API server or a member does not answer
+  5  the API server, a member or the object store does not answer
   6  --timeout expired; the operation continues in the cluster";
+
+const CREDENTIALS: &str = "\
+Credentials come from the environment, or from the machine's cloud identity:
+  S3     AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL
+  GCS    GOOGLE_APPLICATION_CREDENTIALS
+  Azure  AZURE_STORAGE_ACCOUNT_KEY, AZURE_STORAGE_SAS_TOKEN, or AZURE_CLIENT_ID with its secret and tenant";
 
 /// Shows and manages etcd clusters of the Taffrail operator.
 #[derive(Parser, Debug)]
@@ -48,6 +55,12 @@ pub struct ConnectionFlags {
 pub enum Command {
     #[command(flatten)]
     OfCluster(ClusterCommand),
+    /// Lists the backups in a bucket or directory, and the moments that can be restored. Needs no Kubernetes.
+    #[command(after_help = CREDENTIALS)]
+    Backups(BackupsFlags),
+    /// Creates a snapshot file of a time or revision from the backups in a bucket or directory. Needs no Kubernetes.
+    #[command(after_help = CREDENTIALS)]
+    Download(DownloadFlags),
     /// Prints a script that lets kubectl complete the command line of this plugin.
     ///
     /// Save it as an executable file `kubectl_complete-taffrail` in a directory of your PATH.
@@ -78,6 +91,36 @@ pub enum ClusterCommand {
     Logs(LogsFlags),
     /// Collects the objects, events and logs of a cluster and its operator for support, without Secrets.
     Report(ReportFlags),
+}
+
+#[derive(Args, Debug)]
+pub struct BackupsFlags {
+    /// A directory, s3://BUCKET/PATH, gs://BUCKET/PATH or azure://ACCOUNT/CONTAINER/PATH. Subfolders are included.
+    pub location: String,
+    /// Output format. JSON includes each backup.
+    #[arg(short, long, value_enum, default_value = "text")]
+    pub output: OutputFormat,
+}
+
+#[derive(Args, Debug)]
+pub struct DownloadFlags {
+    /// The folder of one schedule, as `backups` prints it: s3://BUCKET/PREFIX/NAMESPACE/CLUSTER/SCHEDULE.
+    pub location: String,
+    /// The snapshot file to create.
+    pub file: PathBuf,
+    /// The last moment to include: 2026-12-21T10:15:00Z, "2026-12-21 11:15 +01:00" or "10m ago". Default: everything
+    /// that is stored.
+    #[arg(long, value_parser = parse_time)]
+    pub time: Option<Timestamp>,
+    /// The last revision to include.
+    #[arg(long, conflicts_with = "time", value_parser = clap::value_parser!(i64).range(1..))]
+    pub revision: Option<i64>,
+    /// The history to use, as `backups` prints it. Needed only if several have the moment.
+    #[arg(long)]
+    pub history: Option<String>,
+    /// A file with the secret age keys of encrypted backups.
+    #[arg(short, long, value_name = "FILE")]
+    pub identity: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
@@ -191,9 +234,9 @@ pub struct PointInTimeFlags {
     /// Also restore the changes after the backup, up to this revision. Its schedule must record changes.
     #[arg(long, conflicts_with = "time")]
     pub revision: Option<i64>,
-    /// Also restore the changes after the backup, up to this moment, such as 2026-12-21T10:15:00Z. In the future:
-    /// everything that is stored.
-    #[arg(long)]
+    /// Also restore the changes after the backup, up to this moment, such as 2026-12-21T10:15:00Z or "10m ago".
+    /// In the future: everything that is stored.
+    #[arg(long, value_parser = parse_time)]
     pub time: Option<Timestamp>,
 }
 

@@ -1,6 +1,7 @@
 //! Errors of commands, with their exit codes.
 
 use kube::core::Status;
+use taffrail_worker::{Reason, WorkFailure};
 
 /// One variant per exit code.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +57,26 @@ impl CommandError {
             404 => Self::Missing(format!("cannot {doing}: {message}")),
             400 | 409 | 422 => Self::Wrong(format!("cannot {doing}: {message}")),
             _ => Self::Unreachable(format!("cannot {doing}: {message}")),
+        }
+    }
+}
+
+impl From<WorkFailure> for CommandError {
+    fn from(failure: WorkFailure) -> Self {
+        let message = failure.message.replace(char::is_control, " ");
+        match failure.reason {
+            Reason::InvalidConfiguration | Reason::BackupAmbiguous => Self::Wrong(message),
+            Reason::NoSuchBucket | Reason::NotFound | Reason::BackupMissing | Reason::ChangesMissing => {
+                Self::Missing(message)
+            }
+            Reason::AccessDenied | Reason::CredentialsExpired => Self::Forbidden(format!(
+                "{message} (this command takes credentials from the environment: see --help)"
+            )),
+            Reason::DecryptionFailed => {
+                Self::Forbidden(format!("{message} (this command takes the key from --identity FILE)"))
+            }
+            Reason::Stalled | Reason::StoreUnreachable | Reason::StoreUnavailable => Self::Unreachable(message),
+            _ => Self::Failed(message),
         }
     }
 }

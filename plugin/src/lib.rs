@@ -5,9 +5,11 @@
 
 pub mod args;
 mod backup;
+pub mod backups;
 pub mod completion;
 mod create;
 mod defragment;
+pub mod download;
 pub mod failure;
 mod find;
 mod follow;

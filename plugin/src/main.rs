@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use taffrail_plugin::args::{Arguments, ClusterCommand, Command, ConnectionFlags};
-use taffrail_plugin::completion;
 use taffrail_plugin::failure::CommandError;
 use taffrail_plugin::session::Session;
+use taffrail_plugin::{backups, completion, download};
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -20,6 +20,8 @@ async fn main() -> ExitCode {
         let Arguments { at, command } = Arguments::parse();
         match command {
             Command::OfCluster(command) => run(&at, command).await,
+            Command::Backups(flags) => backups::run(&flags).await,
+            Command::Download(flags) => download::run(flags).await,
             Command::Completion => completion::print_program(),
             Command::ManualPages { directory } => completion::write_manual_pages(&directory),
         }

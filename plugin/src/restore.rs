@@ -110,7 +110,12 @@ fn progress(cluster: &EtcdCluster) -> OperationProgress {
     match &status.restore {
         Some(restore) if restore.phase == RestorePhase::Failed => OperationProgress::Failed(failed(&name, restore)),
         Some(restore) if restore.phase == RestorePhase::Restored && is_complete(cluster) => {
-            OperationProgress::Done(format!("{name} serves the data of {}", restore.source()))
+            let warning = restore
+                .message
+                .as_ref()
+                .map(|message| format!(": {message}"))
+                .unwrap_or_default();
+            OperationProgress::Done(format!("{name} serves the data of {}{warning}", restore.source()))
         }
         _ => OperationProgress::Going(in_progress(&name, cluster)),
     }

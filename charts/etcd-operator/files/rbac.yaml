@@ -29,6 +29,7 @@ rules:
   - list
   - watch
   - create
+  - patch
   - delete
 - apiGroups:
   - etcd.taffrail.dev

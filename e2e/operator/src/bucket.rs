@@ -51,6 +51,25 @@ impl Bucket {
         target(BUCKET, &self.endpoint)
     }
 
+    /// Runs a command of the plugin on a folder, with credentials in the environment.
+    pub async fn plugin(&self, command: &str, folder: &str, args: &[&str]) -> String {
+        let endpoint = format!("AWS_ENDPOINT_URL={}", self.endpoint);
+        let plugin = taffrail_e2e::program::profile_dir()
+            .join("kubectl-taffrail")
+            .display()
+            .to_string();
+        let location = format!("s3://{BUCKET}/{folder}");
+        let words = [
+            "AWS_ACCESS_KEY_ID=test",
+            "AWS_SECRET_ACCESS_KEY=secret",
+            &endpoint,
+            &plugin,
+            command,
+            &location,
+        ];
+        expect_success(run("env", &[&words, args].concat(), None).await)
+    }
+
     /// Returns a target with a bucket that does not exist.
     pub fn missing_target(&self) -> Value {
         target("nowhere", &self.endpoint)

@@ -13,7 +13,7 @@ use crate::kube::pods::ended_at;
 use crate::names::ObjectNames;
 use crate::problem::Problem;
 use crate::state::context::OperatorSettings;
-use crate::work::backup::Inputs;
+use crate::work::backup::{Inputs, stored_as};
 use crate::work::job::JobKind;
 use crate::work::job_result::{JobResults, JobState};
 use taffrail_worker::request::Outcome;
@@ -133,18 +133,23 @@ impl BackupStatusBuilder<'_> {
     fn begin(mut self, round: u32) -> BackupPlan {
         let name = &self.state.backup.spec.cluster_ref.name;
         let found = members(self.state.cluster.as_ref(), name, &self.state.names);
-        match self.check_prerequisites(found) {
+        let job = match stored_as(&self.state.backup) {
+            Some(key) => self
+                .check_prerequisites(Ok(key))
+                .map(|(image, key)| self.inputs().lookup(&image, key, round)),
+            None => self
+                .check_prerequisites(found)
+                .map(|(image, members)| self.inputs().take(&image, members, round)),
+        };
+        match job {
             Err(problem) => self.pending(&problem),
-            Ok((image, members)) => {
-                let job = self.inputs().take(&image, members, round);
-                match self.state.refused.clone() {
-                    Some(problem) => self.refused(&problem, job),
-                    None => {
-                        self.running(None);
-                        self.with_step(BackupStep::Make(Box::new(job)))
-                    }
+            Ok(job) => match self.state.refused.clone() {
+                Some(problem) => self.refused(&problem, job),
+                None => {
+                    self.running(None);
+                    self.with_step(BackupStep::Make(Box::new(job)))
                 }
-            }
+            },
         }
     }
 
@@ -198,6 +203,11 @@ impl BackupStatusBuilder<'_> {
         self.status.attempts = self.status.attempts.max(1);
         self.status.started_at.get_or_insert_with(|| stamp(self.state.now));
         self.status.completed_at = Some(stamp(self.state.now));
+        if stored_as(&self.state.backup).is_some() {
+            // Otherwise an old backup would count as a recent one.
+            self.status.started_at = Some(artifact.taken_at.clone());
+            self.status.completed_at = Some(artifact.taken_at.clone());
+        }
         let unreadable = artifact.encrypted && !self.has_identity();
         let stored = format!("stored revision {} in {}", artifact.revision, artifact.uri);
         self.status.artifact = Some(artifact);

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use kube::ResourceExt;
-use kube::api::Api;
+use kube::api::{Api, Patch, PatchParams};
 use kube::runtime::controller::Action;
-use taffrail_crds::{BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster};
+use serde_json::json;
+use taffrail_crds::{BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster, STORED_AS};
 
 use super::plan::{BackupPlan, BackupState, BackupStep, next_work, plan};
 use crate::cluster::status::backups;
@@ -13,7 +14,7 @@ use crate::error::Error;
 use crate::kube::objects::{read, run_steps, write_status};
 use crate::names::{ClusterKey, ObjectNames};
 use crate::state::context::Context;
-use crate::work::backup::Inputs;
+use crate::work::backup::{Inputs, stored_as};
 use crate::work::job::JobApi;
 use crate::work::job_result::JobResults;
 use crate::work::needs;
@@ -44,6 +45,7 @@ async fn run_step(context: &Context, backup: &EtcdBackup) -> Result<Option<Actio
     if again.is_some() {
         let namespace = state.backup.namespace().unwrap_or_default();
         backups::refresh(context, &namespace, &state.backup.spec.cluster_ref.name).await?;
+        annotate(context, &state.backup, &status).await?;
     }
     Ok(again)
 }
@@ -117,6 +119,20 @@ async fn write(context: &Context, state: &BackupState, status: &EtcdBackupStatus
     }
     write_status(&context.client, &state.backup, state.backup.status.as_ref(), status).await?;
     record_event(context, &state.backup, before.phase, status).await;
+    Ok(())
+}
+
+/// Copies the key of the stored object to an annotation, for tools that restore objects without their status.
+async fn annotate(context: &Context, backup: &EtcdBackup, status: &EtcdBackupStatus) -> Result<(), Error> {
+    let Some(artifact) = status.artifact.as_ref().filter(|_| stored_as(backup).is_none()) else {
+        return Ok(());
+    };
+    let name = backup.name_any();
+    // The UID keeps the annotation off a new EtcdBackup with the same name.
+    let patch =
+        json!({"metadata": {"uid": backup.uid(), "annotations": {STORED_AS: format!("{name}/{}", artifact.key)}}});
+    let api: Api<EtcdBackup> = Api::namespaced(context.client.clone(), &backup.namespace().unwrap_or_default());
+    api.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await?;
     Ok(())
 }
 

@@ -358,11 +358,22 @@ impl StepExecutor<'_> {
         self.patch_member_spec(member, json!({"restoredFrom": key})).await?;
         let now = self.observed.now.to_string();
         let warning = self.observed.restore_pod.as_ref().and_then(result::warning);
+        let artifact = self.observed.restore_pod.as_ref().and_then(result::artifact);
         self.change_status(|status| {
             if let Some(restore) = &mut status.restore {
                 restore.phase = RestorePhase::Restored;
                 restore.finished_at = Some(now);
-                restore.reason = warning.is_some().then(|| "PerhapsIncomplete".into());
+                restore.artifact = artifact
+                    .filter(|_| restore.folder.is_some())
+                    .or(restore.artifact.take());
+                // Leaving out later changes is the purpose of a rollback.
+                let warning = warning.filter(|_| restore.until.is_some() || !restore.roll_back);
+                let reason = if restore.until.is_some() {
+                    "PerhapsIncomplete"
+                } else {
+                    "ChangesLeftOut"
+                };
+                restore.reason = warning.is_some().then(|| reason.into());
                 restore.message = warning;
             }
         })

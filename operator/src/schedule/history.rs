@@ -4,6 +4,8 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use taffrail_crds::{BackupPhase, EtcdBackup};
 
+use crate::work::backup::requested_at;
+
 /// The EtcdBackups of one schedule, oldest first.
 #[derive(Clone, Default)]
 pub struct BackupHistory(Vec<EtcdBackup>);
@@ -37,7 +39,7 @@ pub fn key(backup: &EtcdBackup) -> Option<&str> {
 impl BackupHistory {
     pub fn of(mut backups: Vec<EtcdBackup>) -> Self {
         backups.retain(|one| one.metadata.deletion_timestamp.is_none());
-        backups.sort_by_key(|one| (one.creation_timestamp(), one.name_any()));
+        backups.sort_by_key(|one| (requested_at(one), one.name_any()));
         Self(backups)
     }
 

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Container, LocalObjectReference, PodSpec, VolumeMount};
 use kube::ResourceExt;
-use taffrail_crds::{Artifact, EtcdBackup, EtcdCluster, SCHEDULE};
+use taffrail_crds::{Artifact, EtcdBackup, EtcdCluster, SCHEDULE, STORED_AS};
 
 use super::job::{JobKind, JobLimits, job, name, uid8};
 use super::needs;
@@ -13,7 +13,7 @@ use crate::kube::pod_spec::{mount, scratch, variable};
 use crate::names::{COMPATIBILITY_VERSION, ObjectNames};
 use crate::problem::Problem;
 use crate::state::context::OperatorSettings;
-use taffrail_worker::request::{Check, Fetch, MemberAddress, Origin, Request, Take};
+use taffrail_worker::request::{Check, Fetch, Lookup, MemberAddress, Origin, Request, Take};
 
 /// Size of one part of an upload. A few parts are in memory at a time.
 const PART_BYTES: usize = 8 << 20;
@@ -23,6 +23,18 @@ const CLIENT_URL: &str = "http://127.0.0.1:2379";
 const PEER_URL: &str = "http://localhost:2380";
 /// The temporary member is only read from and must never reach its quota, so it gets etcd's suggested maximum.
 const QUOTA_BYTES: u64 = 8 << 30;
+
+/// Returns the key in the annotation [`STORED_AS`]. A manifest that was copied under another name is a new backup.
+pub fn stored_as(backup: &EtcdBackup) -> Option<&str> {
+    let (name, key) = backup.annotations().get(STORED_AS)?.split_once('/')?;
+    (name == backup.name_any()).then_some(key)
+}
+
+/// Returns when the backup was first requested, which for a recreated EtcdBackup is only known from its key.
+pub fn requested_at(backup: &EtcdBackup) -> Option<Timestamp> {
+    let in_key = stored_as(backup).and_then(taffrail_worker::catalog::requested_at);
+    in_key.or(backup.creation_timestamp().map(|time| time.0))
+}
 
 /// Inputs for the Jobs.
 #[derive(Clone, Copy)]
@@ -66,6 +78,9 @@ impl Inputs<'_> {
     /// What must exist before the Job can run.
     pub fn needs(&self, work: JobKind) -> Vec<needs::Need> {
         let mut all = needs::of_target(&self.backup.spec.target, self.identity());
+        if work == JobKind::Take && stored_as(self.backup).is_some() {
+            return all;
+        }
         let of_client = self.cluster.map(|cluster| needs::of_client(cluster, self.names));
         let root = self.root();
         // A temporary member does not use TLS, so the client certificate is not needed for verification.
@@ -103,6 +118,23 @@ impl Inputs<'_> {
         )
     }
 
+    /// The Job that replaces [`Self::take`] if the backup is already stored under `key`.
+    pub fn lookup(&self, image: &str, key: &str, round: u32) -> Job {
+        let (target, pod) = (&self.backup.spec.target, &self.backup.spec.pod);
+        let request = Request::Lookup(Box::new(Lookup {
+            target: target.clone(),
+            key: key.into(),
+            stall_seconds: STALL_SECONDS,
+        }));
+        let (all, mounts) = volumes(Some(target), None, None, None);
+        let container = tool("take", image, &request, pod, mounts);
+        self.job(
+            JobKind::Take,
+            round,
+            spec(pod, &self.pull_secrets(), vec![container], all),
+        )
+    }
+
     /// The Job that verifies a backup: the operator's image downloads it, the member's image restores and serves it,
     /// and the operator's image compares the data.
     pub fn verify(&self, image: &str, artifact: &Artifact, round: u32) -> Result<Job, Problem> {
@@ -127,6 +159,7 @@ impl Inputs<'_> {
         let request = Request::Fetch(Box::new(Fetch {
             target: spec_.target.clone(),
             key: artifact.key.clone(),
+            in_folder: None,
             artifact: Some(artifact.clone()),
             until: None,
             identity: artifact.encrypted,
@@ -217,7 +250,7 @@ pub fn key(backup: &EtcdBackup) -> String {
 }
 
 /// Folder of a schedule's backups in the target.
-fn schedule_folder(namespace: &str, cluster: &str, schedule: &str) -> String {
+pub fn schedule_folder(namespace: &str, cluster: &str, schedule: &str) -> String {
     format!("{namespace}/{cluster}/{schedule}")
 }
 

@@ -11,7 +11,7 @@ use taffrail_crds::{CLUSTER, EtcdCluster, EtcdMember, MEMBER, POD_HASH, PointInT
 use super::pod::{self, STALL_SECONDS};
 use crate::kube::pod_spec::mount;
 use crate::names::{DATA, ObjectNames, short_hash};
-use taffrail_worker::request::{Fetch, FetchSnapshot, Finish, MemberAddress, Request};
+use taffrail_worker::request::{Fetch, FetchSnapshot, Finish, MemberAddress, Request, Selection};
 
 /// Name of the data directory on the volume.
 const DATA_DIR: &str = "etcd";
@@ -158,12 +158,15 @@ fn fetch(restore: &RestoreStatus) -> (Request, (Vec<Volume>, Vec<VolumeMount>)) 
         let volumes = pod::volumes(None, None, client.as_deref(), root.as_deref());
         return (Request::FetchSnapshot(request), volumes);
     }
-    let object = restore.object.clone().unwrap_or_default();
+    let object = restore.stored().unwrap_or_default();
     let volumes = pod::volumes(Some(&object.target), object.identity_secret(), None, None);
     let request = Fetch {
         identity: object.identity_secret().is_some(),
         target: object.target,
         key: object.key,
+        in_folder: restore.folder.as_ref().map(|folder| Selection {
+            history: folder.history.clone(),
+        }),
         artifact: restore.artifact.clone(),
         until: restore.until.clone(),
         folder,

@@ -174,6 +174,14 @@ pub fn warning(pod: &Pod) -> Option<String> {
     }
 }
 
+/// Returns the backup that was restored.
+pub fn artifact(pod: &Pod) -> Option<taffrail_crds::Artifact> {
+    match fetched(pod)? {
+        Outcome::Fetched { artifact, .. } => artifact,
+        _ => None,
+    }
+}
+
 fn fetched(pod: &Pod) -> Option<Outcome> {
     reported(end_of(pod, &["fetch"])?)
 }

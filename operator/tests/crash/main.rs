@@ -127,6 +127,9 @@ scenarios! {
     changes_are_recorded_while_the_schedule_says_so = backups::recorded;
 
     cluster_is_restored_from_a_backup = restores::from_a_backup;
+    cluster_is_restored_from_the_store_alone = restores::from_a_folder;
+    schedule_without_etcdbackups_is_restored_from_its_store = restores::from_the_store_of_a_schedule;
+    recreated_backup_finds_its_stored_result = restores::from_a_recreated_backup;
     restore_waits_for_its_backup = restores::of_a_schedule;
     restore_stops_after_a_permanent_failure = restores::failing;
     restore_waits_for_its_store = restores::store_away;

@@ -23,7 +23,7 @@ async fn only_a_backup() -> Scenario {
     made.then(&production(), "deleted cluster", delete, gone).await
 }
 
-fn founding(source: &'static str) -> impl Fn(&World) + Send + Sync + 'static {
+fn founding(source: &str) -> impl Fn(&World) + Send + Sync {
     move |world| {
         let spec = format!("{{replicas: 3, bootstrap: {{restore: {{source: {source}}}}}, {PLAIN}}}");
         drop(world.create(&format!(
@@ -79,6 +79,81 @@ pub async fn from_a_backup() -> Scenario {
     let begin = only_a_backup().await;
     begin
         .then(&production(), "restore", founding("{backupName: one}"), restored)
+        .await
+}
+
+/// Deletes the EtcdBackup too, so that only the store knows of the backup.
+pub async fn from_a_folder() -> Scenario {
+    let declare = |world: &World| {
+        let key = world.state().bucket.keys().next().cloned().unwrap_or_default();
+        let (path, _) = taffrail_worker::catalog::split(&key);
+        world.delete("EtcdBackup", "one");
+        founding(&format!(
+            "{{folder: {{path: {path}, target: {{volume: {{claimName: shelf}}}}}}}}"
+        ))(world);
+    };
+    let end = |world: &World| {
+        restored(world)?;
+        let restore = restore_of(world, "again");
+        ensure(
+            restore["artifact"]["key"].is_string() && restore["until"]["time"].is_string(),
+            restore,
+        )
+    };
+    only_a_backup().await.then(&production(), "folder", declare, end).await
+}
+
+pub async fn from_the_store_of_a_schedule() -> Scenario {
+    let declare = |world: &World| {
+        world.delete("EtcdBackup", "one");
+        let (key, stored) = world.state().bucket.pop_first().expect("there is a backup");
+        world.state().bucket.insert(key.replace("/manual/", "/often/"), stored);
+        schedule(world, "0 0 1 7 *", "");
+        world.change(
+            "EtcdBackupSchedule",
+            "often",
+            json!({"spec": {"template": {"pod": {"serviceAccountName": "backups"}}}}),
+        );
+        founding("{scheduleName: often}")(world);
+    };
+    let end = |world: &World| {
+        restored(world)?;
+        let restore = restore_of(world, "again");
+        ensure(
+            restore["pod"]["serviceAccountName"] == "backups" && restore["until"].is_null(),
+            restore,
+        )
+    };
+    only_a_backup()
+        .await
+        .then(&production(), "store of a schedule", declare, end)
+        .await
+}
+
+/// Velero restores the EtcdBackup without its status.
+pub async fn from_a_recreated_backup() -> Scenario {
+    let recreate = |world: &World| {
+        let mut backup = world.get("EtcdBackup", "one").unwrap_or_default();
+        world.delete("EtcdBackup", "one");
+        backup["spec"]["pod"]["httpsProxy"] = json!("http://proxy:3128");
+        let metadata = json!({"name": "one", "annotations": backup["metadata"]["annotations"]});
+        world.create(&format!(
+            "{{{META}, kind: EtcdBackup, metadata: {metadata}, spec: {}}}",
+            backup["spec"]
+        ));
+        founding("{backupName: one}")(world);
+    };
+    let end = |world: &World| {
+        restored(world)?;
+        let restore = restore_of(world, "again");
+        ensure(
+            restore["pod"]["httpsProxy"] == "http://proxy:3128" && world.state().bucket.len() == 1,
+            restore,
+        )
+    };
+    only_a_backup()
+        .await
+        .then(&production(), "recreated backup", recreate, end)
         .await
 }
 

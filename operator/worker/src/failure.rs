@@ -25,6 +25,10 @@ pub enum Reason {
     DiskError,
     /// The object does not exist.
     NotFound,
+    /// A folder has no backup yet.
+    BackupMissing,
+    /// Several folders or histories match.
+    BackupAmbiguous,
     /// Changes after the backup are not stored.
     ChangesMissing,
     /// An object of this name exists already.
@@ -64,6 +68,7 @@ impl Reason {
             | StorageFull
             | NotFound
             | ChangesMissing
+            | BackupAmbiguous
             | AlreadyExists
             | DirectoryNotEmpty
             | ChecksumMismatch
@@ -74,7 +79,7 @@ impl Reason {
             | MemberAccessDenied
             | DataMismatch => true,
             Stalled | StoreUnreachable | StoreUnavailable | DiskError | Truncated | NoMemberAvailable
-            | MemberBehind | NoQuorum | MemberCorrupt | PodStopped | Failed => false,
+            | MemberBehind | NoQuorum | MemberCorrupt | BackupMissing | PodStopped | Failed => false,
         }
     }
 }

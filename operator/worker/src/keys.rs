@@ -1,6 +1,8 @@
 //! Keys for the encryption of backups (age-encryption.org/v1): post-quantum ones, and classic ones of age before 1.4.
 #![expect(deprecated, reason = "people have classic keys")]
 
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 
 use age::{pq, x25519};
@@ -70,6 +72,20 @@ pub fn identities(folder: &Path, required: bool) -> Result<Vec<Identity>, WorkFa
     }
 }
 
+/// Reads a file with secret keys, as `age-keygen` writes it.
+pub fn identity_file(path: &Path) -> Result<Vec<Identity>, WorkFailure> {
+    let unusable = |why: &str| invalid(&format!("cannot read keys from {}: {why}", path.display()));
+    let mut text = String::new();
+    let read = File::open(path).and_then(|file| file.take(mount_paths::SECRET_BYTES_MAX).read_to_string(&mut text));
+    read.map_err(|error| unusable(&error.to_string()))?;
+    let identities: Option<Vec<Identity>> = lines(&text).map(|line| identity(line).ok()).collect();
+    identities.filter(|identities| !identities.is_empty()).ok_or_else(|| {
+        unusable(&format!(
+            "it must consist of lines that begin with {SECRET_KEY}, not of a public key or base64"
+        ))
+    })
+}
+
 /// Returns the recipients of a backup: the named public keys, and those of the secret keys. age does not mix the two
 /// kinds. So beside a post-quantum secret key, classic ones only decrypt earlier backups.
 pub fn recipients(named: &[String], identities: &[Identity]) -> Result<Vec<Recipient>, WorkFailure> {
@@ -92,7 +108,8 @@ pub fn recipients(named: &[String], identities: &[Identity]) -> Result<Vec<Recip
 }
 
 fn lines(text: &str) -> impl Iterator<Item = &str> {
-    text.lines()
+    text.trim_start_matches('\u{feff}')
+        .lines()
         .map(str::trim)
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
 }

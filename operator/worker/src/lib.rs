@@ -4,6 +4,7 @@
 //! writes its result as JSON ([`Outcome`]) to its termination message. It needs no permissions in Kubernetes. The
 //! operator's controllers create these pods and read their results.
 
+pub mod catalog;
 mod changes;
 mod check;
 mod chunk_reader;
@@ -11,7 +12,7 @@ pub mod copy;
 mod failure;
 mod fetch;
 mod finish;
-mod keys;
+pub mod keys;
 pub mod manifest;
 pub mod mount_paths;
 mod pack;
@@ -29,4 +30,5 @@ mod unpack;
 mod testing;
 
 pub use failure::{Reason, WorkFailure};
+pub use fetch::{Downloaded, download};
 pub use request::{Outcome, Request};

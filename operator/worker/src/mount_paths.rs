@@ -7,7 +7,7 @@ use super::{Reason, WorkFailure};
 use taffrail_etcd_client::{ClientCredentials, ClientTls};
 
 /// Maximum size of a Secret.
-const SECRET_BYTES_MAX: u64 = 1 << 20;
+pub const SECRET_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Clone, Debug)]
 pub struct MountPaths {

@@ -25,6 +25,7 @@ pub const PERMANENT_FAILURE: i32 = 78;
 #[serde(rename_all = "camelCase", tag = "do")]
 pub enum Request {
     Take(Box<Take>),
+    Lookup(Box<Lookup>),
     Fetch(Box<Fetch>),
     FetchSnapshot(FetchSnapshot),
     /// Reads everything that this request would fetch, and writes nothing.
@@ -91,12 +92,31 @@ pub struct Origin {
     pub schedule: Option<String>,
 }
 
+/// Reads the manifest of a backup whose EtcdBackup has lost its status.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct Lookup {
+    pub target: BackupTarget,
+    pub key: String,
+    #[serde(default = "a_minute")]
+    pub stall_seconds: u64,
+}
+
+/// Narrows the choice among the backups of a folder.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Selection {
+    pub history: Option<String>,
+}
+
 /// Downloads an object, and turns it into a verified snapshot file in an otherwise empty directory.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Fetch {
     pub target: BackupTarget,
     pub key: String,
+    /// If set, `key` is a folder, and the backup is chosen from its catalog.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_folder: Option<Selection>,
     /// The artifact in the EtcdBackup's status. It is compared with the manifest.
     #[serde(default)]
     pub artifact: Option<Artifact>,

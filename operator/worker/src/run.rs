@@ -91,6 +91,7 @@ pub async fn work(
             let artifact = take::take(request, mount_paths, progress, stop).await?;
             Ok(Outcome::Taken { artifact })
         }
+        Request::Lookup(request) => fetch::lookup(request, mount_paths, progress).await,
         Request::Fetch(request) => fetch::fetch(request, mount_paths, progress).await,
         Request::FetchSnapshot(request) => fetch::fetch_snapshot(request, mount_paths, progress).await,
         Request::CheckBackup(request) => fetch::check(request, mount_paths, progress).await,
@@ -105,6 +106,7 @@ fn name_of(request: &Request) -> &'static str {
     match request {
         Request::Take(_) => "take",
         Request::Fetch(_) | Request::FetchSnapshot(_) => "fetch",
+        Request::Lookup(_) => "lookup",
         Request::Finish(_) => "finish",
         Request::Check(_) | Request::CheckBackup(_) => "check",
         Request::Prune(_) => "prune",

@@ -55,15 +55,13 @@ impl ChangeFolder {
     /// Returns as few files as possible that contain all revisions from `first` on, up to a gap or the end.
     pub fn chain(&self, first: i64) -> Chain<'_> {
         let (mut chain, mut next) = (Vec::new(), first);
-        loop {
-            let with_next = self.files.iter().filter(|file| file.first <= next && next <= file.last);
-            match with_next.max_by_key(|file| file.last) {
-                Some(file) => {
-                    next = file.last + 1;
-                    chain.push(file);
-                }
-                None => break,
-            }
+        let mut files = self.files.iter().peekable();
+        while let Some(file) = std::iter::from_fn(|| files.next_if(|file| file.first <= next))
+            .filter(|file| next <= file.last)
+            .max_by_key(|file| file.last)
+        {
+            next = file.last + 1;
+            chain.push(file);
         }
         let later = self.files.iter().find(|file| file.first > next);
         Chain {

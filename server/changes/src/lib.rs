@@ -9,6 +9,7 @@ mod folder;
 mod name;
 mod record;
 mod revisions;
+mod time;
 mod watch;
 
 pub use file::{ChangeFile, last_revision, write_record};
@@ -16,4 +17,5 @@ pub use folder::ChangeFolder;
 pub use name::ChangesName;
 pub use record::Recording;
 pub use revisions::{Revision, by_revision};
+pub use time::parse_time;
 pub use watch::{ChangeWatch, WatchError};

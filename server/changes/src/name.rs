@@ -44,6 +44,11 @@ impl ChangesName {
         self.name.ends_with(ENDING)
     }
 
+    /// Returns the name after decryption and decompression.
+    pub fn plain_name(&self) -> &str {
+        self.name.split_inclusive(ENDING).next().unwrap_or_default()
+    }
+
     /// Sorts by the first revision. Of those with the same one, the largest comes first.
     pub fn sort(all: &mut [Self]) {
         all.sort_by_key(|one| (one.first, Reverse(one.last)));

@@ -7,13 +7,13 @@
 mod history;
 mod prune;
 mod record;
-mod replay;
 
 use std::process::ExitCode;
 
 use clap::Subcommand;
 
 use crate::commands::exit_code;
+use crate::memory::MemoryLimit;
 use crate::{proxy, telemetry};
 
 #[derive(Subcommand)]
@@ -21,7 +21,7 @@ pub enum ChangesCommand {
     /// Write every change of a running cluster to files in a folder, until a signal
     Record(record::Record),
     /// Create a snapshot file of a later revision or moment from an earlier snapshot file
-    Replay(replay::Replay),
+    Replay(taffrail_replay::Replay),
     /// Print the history of a key, or one of its values
     History(history::History),
     /// Delete recorded changes that are older than your oldest snapshot
@@ -34,7 +34,12 @@ pub fn run(command: ChangesCommand) -> ExitCode {
             telemetry::start_plain_log(false);
             telemetry::exit_code(proxy::block_on(record.run()))
         }
-        ChangesCommand::Replay(replay) => exit_code(replay.run()),
+        ChangesCommand::Replay(replay) => {
+            let revision = replay.run(MemoryLimit::new(None).restore_options());
+            exit_code(
+                revision.map(|revision| println!("saved revision {revision} to {}", replay.new_snapshot.display())),
+            )
+        }
         ChangesCommand::History(history) => exit_code(history.run()),
         ChangesCommand::Prune(prune) => exit_code(prune.run()),
     }

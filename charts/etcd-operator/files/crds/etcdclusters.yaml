@@ -166,7 +166,9 @@ spec:
                         type: boolean
                       pod:
                         default: {}
-                        description: Settings of the pod that restores the backup.
+                        description: |-
+                          Settings of the pod that restores the backup. The service account, proxy, labels and annotations default to
+                          those of the EtcdBackup or schedule.
                         properties:
                           annotations:
                             additionalProperties:
@@ -316,6 +318,224 @@ spec:
                             x-kubernetes-validations:
                             - message: clientSecretRef is required for https endpoints
                               rule: has(self.clientSecretRef) || self.endpoints.all(url, url.startsWith('http://'))
+                          folder:
+                            description: |-
+                              The folder of a schedule in a store: its newest intact backup and all recorded changes, or the moment in `until`.
+                              It needs no EtcdBackup or EtcdBackupSchedule.
+                            nullable: true
+                            properties:
+                              encryption:
+                                description: 'How to decrypt the backups: only `identitySecretRef` is used.'
+                                nullable: true
+                                properties:
+                                  identitySecretRef:
+                                    description: |-
+                                      A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-...`. Backups are also encrypted for them.
+                                      Verification and restore need it to decrypt.
+                                    nullable: true
+                                    properties:
+                                      name:
+                                        description: Name of the Secret.
+                                        maxLength: 253
+                                        minLength: 1
+                                        type: string
+                                    required:
+                                    - name
+                                    type: object
+                                  recipients:
+                                    description: Public keys (`age1pq1...` or classic `age1...`, not both). The identity of any of them can decrypt the backup.
+                                    items:
+                                      maxLength: 1959
+                                      type: string
+                                    maxItems: 16
+                                    type: array
+                                    x-kubernetes-validations:
+                                    - message: 'recipients must be public age keys: age1 followed by 58 letters and digits, or age1pq1 followed by 1952'
+                                      rule: self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$') || (size(one) == 1959 && one.matches('^age1pq1[02-9ac-hj-np-z]+$')))
+                                type: object
+                                x-kubernetes-validations:
+                                - message: must have recipients or identitySecretRef
+                                  rule: has(self.identitySecretRef) || (has(self.recipients) && self.recipients.size() > 0)
+                              history:
+                                description: The history to restore, as `kubectl taffrail backups` prints it. Needed only if several have the wanted moment.
+                                maxLength: 64
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              path:
+                                description: '`NAMESPACE/CLUSTER/SCHEDULE`, without the target''s prefix.'
+                                maxLength: 1024
+                                minLength: 1
+                                type: string
+                              target:
+                                description: The store that contains the folder.
+                                properties:
+                                  azure:
+                                    description: Azure Blob Storage.
+                                    nullable: true
+                                    properties:
+                                      account:
+                                        description: Name of the storage account.
+                                        maxLength: 24
+                                        minLength: 3
+                                        type: string
+                                      container:
+                                        maxLength: 63
+                                        minLength: 3
+                                        type: string
+                                      credentialsSecretRef:
+                                        description: |-
+                                          A Secret with `accountKey`, or `sasToken`, or `tenantId`, `clientId` and `clientSecret`. Absent: the pod's identity
+                                          is used.
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: Name of the Secret.
+                                            maxLength: 253
+                                            minLength: 1
+                                            type: string
+                                        required:
+                                        - name
+                                        type: object
+                                      endpoint:
+                                        description: URL of the server, if it is not Azure's.
+                                        maxLength: 512
+                                        nullable: true
+                                        type: string
+                                        x-kubernetes-validations:
+                                        - message: must be a URL, for example https://account.blob.core.windows.net
+                                          rule: isURL(self) && (self.startsWith('http://') || self.startsWith('https://'))
+                                      prefix:
+                                        description: Prefix for the names of objects.
+                                        maxLength: 512
+                                        nullable: true
+                                        type: string
+                                        x-kubernetes-validations:
+                                        - message: must be a path without a leading slash
+                                          rule: '!self.startsWith(''/'') && !self.contains(''//'')'
+                                    required:
+                                    - account
+                                    - container
+                                    type: object
+                                  gcs:
+                                    description: Google Cloud Storage.
+                                    nullable: true
+                                    properties:
+                                      bucket:
+                                        maxLength: 222
+                                        minLength: 3
+                                        type: string
+                                      credentialsSecretRef:
+                                        description: 'A Secret with `credentials.json`, the key of a service account. Absent: the pod''s identity is used.'
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: Name of the Secret.
+                                            maxLength: 253
+                                            minLength: 1
+                                            type: string
+                                        required:
+                                        - name
+                                        type: object
+                                      prefix:
+                                        description: Prefix for the names of objects.
+                                        maxLength: 512
+                                        nullable: true
+                                        type: string
+                                        x-kubernetes-validations:
+                                        - message: must be a path without a leading slash
+                                          rule: '!self.startsWith(''/'') && !self.contains(''//'')'
+                                    required:
+                                    - bucket
+                                    type: object
+                                  s3:
+                                    description: S3, or any compatible object store.
+                                    nullable: true
+                                    properties:
+                                      bucket:
+                                        maxLength: 63
+                                        minLength: 3
+                                        type: string
+                                      credentialsSecretRef:
+                                        description: |-
+                                          A Secret with `accessKeyId` and `secretAccessKey`, and optionally `sessionToken` and `ca.crt`. Absent, or with
+                                          `ca.crt` alone: the pod's identity is used (`serviceAccountName`).
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: Name of the Secret.
+                                            maxLength: 253
+                                            minLength: 1
+                                            type: string
+                                        required:
+                                        - name
+                                        type: object
+                                      endpoint:
+                                        description: URL of the server, if it is not AWS.
+                                        maxLength: 512
+                                        nullable: true
+                                        type: string
+                                        x-kubernetes-validations:
+                                        - message: must be a URL, for example https://s3.example.org
+                                          rule: isURL(self) && (self.startsWith('http://') || self.startsWith('https://'))
+                                      forcePathStyle:
+                                        description: Put the name of the bucket into the path of URLs instead of the host name. Many compatible stores require this.
+                                        type: boolean
+                                      kmsKeyId:
+                                        description: ID or ARN of the key for that. On its own, it means `aws:kms`.
+                                        maxLength: 2048
+                                        nullable: true
+                                        type: string
+                                      prefix:
+                                        description: Prefix for the names of objects.
+                                        maxLength: 512
+                                        nullable: true
+                                        type: string
+                                        x-kubernetes-validations:
+                                        - message: must be a path without a leading slash
+                                          rule: '!self.startsWith(''/'') && !self.contains(''//'')'
+                                      region:
+                                        description: Region of the bucket.
+                                        maxLength: 64
+                                        nullable: true
+                                        type: string
+                                      serverSideEncryption:
+                                        description: 'Asks the store to encrypt each object, as some bucket policies demand: `AES256`, `aws:kms` or `aws:kms:dsse`.'
+                                        maxLength: 16
+                                        nullable: true
+                                        pattern: ^(AES256|aws:kms|aws:kms:dsse)$
+                                        type: string
+                                    required:
+                                    - bucket
+                                    type: object
+                                  volume:
+                                    description: A volume in the same namespace.
+                                    nullable: true
+                                    properties:
+                                      claimName:
+                                        description: A PersistentVolumeClaim that is used only for backups.
+                                        maxLength: 253
+                                        minLength: 1
+                                        type: string
+                                      prefix:
+                                        description: A directory on the volume.
+                                        maxLength: 512
+                                        nullable: true
+                                        type: string
+                                        x-kubernetes-validations:
+                                        - message: must be a relative path within the volume
+                                          rule: '!self.startsWith(''/'') && !self.contains(''..'')'
+                                    required:
+                                    - claimName
+                                    type: object
+                                type: object
+                                x-kubernetes-validations:
+                                - message: must have exactly one of s3, gcs, azure and volume
+                                  rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].filter(one, one).size() == 1'
+                            required:
+                            - path
+                            - target
+                            type: object
                           object:
                             description: 'An object in a store: a backup whose EtcdBackup was deleted, or a plain snapshot of any etcd.'
                             nullable: true
@@ -529,15 +749,15 @@ spec:
                             - target
                             type: object
                           scheduleName:
-                            description: The newest good backup of an EtcdBackupSchedule in this namespace.
+                            description: The newest good backup of an EtcdBackupSchedule in this namespace. If no EtcdBackup fits, its store is searched.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                         type: object
                         x-kubernetes-validations:
-                        - message: must have exactly one of backupName, scheduleName, object and cluster
-                          rule: '[has(self.backupName), has(self.scheduleName), has(self.object), has(self.cluster)].filter(one, one).size() == 1'
+                        - message: must have exactly one of backupName, scheduleName, folder, object and cluster
+                          rule: '[has(self.backupName), has(self.scheduleName), has(self.folder), has(self.object), has(self.cluster)].filter(one, one).size() == 1'
                       until:
                         description: |-
                           Also restore the changes after the backup, up to this revision or moment. The backup's schedule must have
@@ -2349,7 +2569,7 @@ spec:
                 nullable: true
                 properties:
                   artifact:
-                    description: The artifact of that EtcdBackup.
+                    description: The artifact of that EtcdBackup, or the backup that was restored from the folder.
                     nullable: true
                     properties:
                       changes:
@@ -2506,6 +2726,222 @@ spec:
                     description: When the restore was complete (RFC 3339).
                     nullable: true
                     type: string
+                  folder:
+                    description: The folder from which the restore pod chooses a backup instead.
+                    nullable: true
+                    properties:
+                      encryption:
+                        description: 'How to decrypt the backups: only `identitySecretRef` is used.'
+                        nullable: true
+                        properties:
+                          identitySecretRef:
+                            description: |-
+                              A Secret with the key `identity`, which holds lines `AGE-SECRET-KEY-...`. Backups are also encrypted for them.
+                              Verification and restore need it to decrypt.
+                            nullable: true
+                            properties:
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          recipients:
+                            description: Public keys (`age1pq1...` or classic `age1...`, not both). The identity of any of them can decrypt the backup.
+                            items:
+                              maxLength: 1959
+                              type: string
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-validations:
+                            - message: 'recipients must be public age keys: age1 followed by 58 letters and digits, or age1pq1 followed by 1952'
+                              rule: self.all(one, one.matches('^age1[02-9ac-hj-np-z]{58}$') || (size(one) == 1959 && one.matches('^age1pq1[02-9ac-hj-np-z]+$')))
+                        type: object
+                        x-kubernetes-validations:
+                        - message: must have recipients or identitySecretRef
+                          rule: has(self.identitySecretRef) || (has(self.recipients) && self.recipients.size() > 0)
+                      history:
+                        description: The history to restore, as `kubectl taffrail backups` prints it. Needed only if several have the wanted moment.
+                        maxLength: 64
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      path:
+                        description: '`NAMESPACE/CLUSTER/SCHEDULE`, without the target''s prefix.'
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      target:
+                        description: The store that contains the folder.
+                        properties:
+                          azure:
+                            description: Azure Blob Storage.
+                            nullable: true
+                            properties:
+                              account:
+                                description: Name of the storage account.
+                                maxLength: 24
+                                minLength: 3
+                                type: string
+                              container:
+                                maxLength: 63
+                                minLength: 3
+                                type: string
+                              credentialsSecretRef:
+                                description: |-
+                                  A Secret with `accountKey`, or `sasToken`, or `tenantId`, `clientId` and `clientSecret`. Absent: the pod's identity
+                                  is used.
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: Name of the Secret.
+                                    maxLength: 253
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                              endpoint:
+                                description: URL of the server, if it is not Azure's.
+                                maxLength: 512
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be a URL, for example https://account.blob.core.windows.net
+                                  rule: isURL(self) && (self.startsWith('http://') || self.startsWith('https://'))
+                              prefix:
+                                description: Prefix for the names of objects.
+                                maxLength: 512
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be a path without a leading slash
+                                  rule: '!self.startsWith(''/'') && !self.contains(''//'')'
+                            required:
+                            - account
+                            - container
+                            type: object
+                          gcs:
+                            description: Google Cloud Storage.
+                            nullable: true
+                            properties:
+                              bucket:
+                                maxLength: 222
+                                minLength: 3
+                                type: string
+                              credentialsSecretRef:
+                                description: 'A Secret with `credentials.json`, the key of a service account. Absent: the pod''s identity is used.'
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: Name of the Secret.
+                                    maxLength: 253
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                              prefix:
+                                description: Prefix for the names of objects.
+                                maxLength: 512
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be a path without a leading slash
+                                  rule: '!self.startsWith(''/'') && !self.contains(''//'')'
+                            required:
+                            - bucket
+                            type: object
+                          s3:
+                            description: S3, or any compatible object store.
+                            nullable: true
+                            properties:
+                              bucket:
+                                maxLength: 63
+                                minLength: 3
+                                type: string
+                              credentialsSecretRef:
+                                description: |-
+                                  A Secret with `accessKeyId` and `secretAccessKey`, and optionally `sessionToken` and `ca.crt`. Absent, or with
+                                  `ca.crt` alone: the pod's identity is used (`serviceAccountName`).
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: Name of the Secret.
+                                    maxLength: 253
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                              endpoint:
+                                description: URL of the server, if it is not AWS.
+                                maxLength: 512
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be a URL, for example https://s3.example.org
+                                  rule: isURL(self) && (self.startsWith('http://') || self.startsWith('https://'))
+                              forcePathStyle:
+                                description: Put the name of the bucket into the path of URLs instead of the host name. Many compatible stores require this.
+                                type: boolean
+                              kmsKeyId:
+                                description: ID or ARN of the key for that. On its own, it means `aws:kms`.
+                                maxLength: 2048
+                                nullable: true
+                                type: string
+                              prefix:
+                                description: Prefix for the names of objects.
+                                maxLength: 512
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be a path without a leading slash
+                                  rule: '!self.startsWith(''/'') && !self.contains(''//'')'
+                              region:
+                                description: Region of the bucket.
+                                maxLength: 64
+                                nullable: true
+                                type: string
+                              serverSideEncryption:
+                                description: 'Asks the store to encrypt each object, as some bucket policies demand: `AES256`, `aws:kms` or `aws:kms:dsse`.'
+                                maxLength: 16
+                                nullable: true
+                                pattern: ^(AES256|aws:kms|aws:kms:dsse)$
+                                type: string
+                            required:
+                            - bucket
+                            type: object
+                          volume:
+                            description: A volume in the same namespace.
+                            nullable: true
+                            properties:
+                              claimName:
+                                description: A PersistentVolumeClaim that is used only for backups.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              prefix:
+                                description: A directory on the volume.
+                                maxLength: 512
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be a relative path within the volume
+                                  rule: '!self.startsWith(''/'') && !self.contains(''..'')'
+                            required:
+                            - claimName
+                            type: object
+                        type: object
+                        x-kubernetes-validations:
+                        - message: must have exactly one of s3, gcs, azure and volume
+                          rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].filter(one, one).size() == 1'
+                    required:
+                    - path
+                    - target
+                    type: object
                   markCompacted:
                     default: true
                     type: boolean
@@ -2832,7 +3268,9 @@ spec:
                         type: array
                     type: object
                   reason:
-                    description: 'Why the last attempt failed. `PerhapsIncomplete`: it succeeded, but the last changes before `until` may be missing.'
+                    description: |-
+                      Why the last attempt failed. `PerhapsIncomplete`: it succeeded, but the last changes before `until` may be missing.
+                      `ChangesLeftOut`: it succeeded, but the store has later changes that were not requested.
                     nullable: true
                     type: string
                   rollBack:

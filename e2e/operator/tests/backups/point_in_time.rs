@@ -272,3 +272,54 @@ async fn wait_until_stored(cluster: &Cluster, revision: i64) {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_bucket_alone_restores_all_recorded_changes() {
+    let cluster = start(Image::Taffrail, spec()).await;
+    let bucket = Bucket::start(&cluster.namespace).await;
+    record(&cluster, "nightly", bucket.target()).await;
+    let written = client(&cluster).await.put(requests::put("after", "the backup")).await;
+    let revision = written.header.expect("a response has a header").revision;
+    wait::until("the write is restorable", async || {
+        bucket
+            .plugin("backups", "", &[])
+            .await
+            .contains(&format!("-{revision} "))
+            .then_some(())
+    })
+    .await;
+    let backups: Api<EtcdBackup> = cluster.namespace.api();
+    let original = backups
+        .list(&ListParams::default())
+        .await
+        .expect("backups can be listed")
+        .items
+        .remove(0);
+    stop_recording(&cluster.namespace, "nightly").await;
+    let path = format!("{}/{}/nightly", cluster.namespace.name(), cluster.name);
+    let namespace = delete(cluster).await;
+    namespace.kubectl("delete etcdbackups --all").await;
+
+    let dir = tempfile::tempdir().expect("the temp folder is writable");
+    let saved = bucket
+        .plugin("download", "", &[&dir.path().join("latest.db").to_string_lossy()])
+        .await;
+    assert!(saved.contains(&format!("saved revision {revision} ")), "{saved}");
+    let mut spec = spec();
+    spec["bootstrap"] = json!({"restore": {"source": {"folder": {"path": path, "target": bucket.target()}}}});
+    let cluster = Cluster::start(namespace, Image::Taffrail, spec).await;
+    assert_eq!(
+        client(&cluster).await.text("after").await.as_deref(),
+        Some("the backup")
+    );
+
+    // As Velero does.
+    let mut recreated = EtcdBackup::new(&original.name_any(), original.spec.clone());
+    recreated.metadata.annotations = original.metadata.annotations;
+    backups
+        .create(&Default::default(), &recreated)
+        .await
+        .expect("the name is free");
+    let status = taffrail_e2e_kubernetes::backups::wait_until_finished(&cluster.namespace, &recreated.name_any()).await;
+    assert_eq!(status.artifact, original.status.and_then(|status| status.artifact));
+}

@@ -4,8 +4,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use taffrail_crds::{
-    Artifact, BACKUP_OF, BackupPhase, EtcdBackup, PointInTime, Restore, RestoreObject, RestorePhase, RestoreSource,
-    RestoreStatus, SCHEDULE,
+    Artifact, BACKUP_OF, BackupPhase, BackupPod, EtcdBackup, EtcdBackupSchedule, PointInTime, Restore, RestoreFolder,
+    RestoreObject, RestorePhase, RestoreSource, RestoreStatus, SCHEDULE,
 };
 
 use super::{Observed, backup_check};
@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::kube::owner::is_owned_by;
 use crate::problem::Problem;
 use crate::state::context::Context;
+use crate::work::backup::schedule_folder;
 use crate::work::needs;
 use crate::work::restore::restore_name;
 
@@ -94,14 +95,34 @@ async fn choose(context: &Context, observed: &Observed) -> Result<Result<Restore
         RestoreSource {
             schedule_name: Some(schedule),
             ..
-        } => newest(&api, &schedule, how.and_then(|restore| restore.until.as_ref())).await?,
+        } => {
+            let of_schedule = ListParams::default().labels(&format!("{SCHEDULE}={schedule}"));
+            let backups = api.list(&of_schedule).await?.items;
+            let until = how.and_then(|restore| restore.until.as_ref());
+            let schedules: Api<EtcdBackupSchedule> = Api::namespaced(context.client.clone(), &observed.names.namespace);
+            // The store does not know which backups failed their verification, so EtcdBackups take precedence.
+            if !backups.iter().any(|backup| is_stored_before(backup, until))
+                && let Some(schedule) = schedules.get_opt(&schedule).await?
+            {
+                return Ok(Ok(of_store(observed, how, &schedule)));
+            }
+            newest(backups, &schedule, until)
+        }
+        RestoreSource {
+            folder: folder @ Some(_),
+            ..
+        } => {
+            let mut chosen = chosen(observed, how);
+            chosen.until.get_or_insert_with(PointInTime::latest);
+            return Ok(Ok(RestoreStatus { folder, ..chosen }));
+        }
         RestoreSource {
             object: None,
             cluster: None,
             ..
         } => Err(Problem::new(
             "RestoreSourceMissing",
-            "spec.bootstrap.restore.source is empty: set backupName, scheduleName, object or cluster",
+            "spec.bootstrap.restore.source is empty: set backupName, scheduleName, folder, object or cluster",
         )),
         RestoreSource { object, cluster, .. } => {
             let chosen = chosen(observed, how);
@@ -145,7 +166,7 @@ async fn with_required_secrets(
     observed: &Observed,
     chosen: RestoreStatus,
 ) -> Result<RestoreStatus, Problem> {
-    let needs = match (&chosen.object, &chosen.cluster) {
+    let needs = match (&chosen.stored(), &chosen.cluster) {
         (Some(object), _) => needs::of_target(&object.target, object.identity_secret()),
         (None, Some(cluster)) => needs::of_running_cluster(cluster),
         (None, None) => Vec::new(),
@@ -192,19 +213,11 @@ fn artifact(backup: &EtcdBackup) -> Option<&Artifact> {
 }
 
 /// Returns the newest backup, or the newest one from before a point in time.
-async fn newest(
-    api: &Api<EtcdBackup>,
-    schedule: &str,
-    until: Option<&PointInTime>,
-) -> Result<Result<EtcdBackup, Problem>, Error> {
-    let of_schedule = ListParams::default().labels(&format!("{SCHEDULE}={schedule}"));
-    let good = api
-        .list(&of_schedule)
-        .await?
-        .items
+fn newest(backups: Vec<EtcdBackup>, schedule: &str, until: Option<&PointInTime>) -> Result<EtcdBackup, Problem> {
+    let good = backups
         .into_iter()
-        .filter_map(|one| usable(one).ok())
-        .filter(|one| until.is_none_or(|until| artifact(one).is_some_and(|artifact| artifact.is_before(until))));
+        .filter(|backup| is_stored_before(backup, until))
+        .filter_map(|backup| usable(backup).ok());
     let newest = good.max_by_key(|one| artifact(one).map(|artifact| artifact.taken_at.clone()));
     let none = || {
         let before = if until.is_some() {
@@ -212,10 +225,56 @@ async fn newest(
         } else {
             ""
         };
-        let message = format!("the EtcdBackupSchedule {schedule} has no usable EtcdBackup{before} in this namespace");
+        let message = format!(
+            "the EtcdBackupSchedule {schedule} has no usable EtcdBackup{before} in this namespace: to restore from \
+             its store, use source.folder"
+        );
         Problem::new("BackupMissing", message)
     };
-    Ok(newest.ok_or_else(none))
+    newest.ok_or_else(none)
+}
+
+fn is_stored_before(backup: &EtcdBackup, until: Option<&PointInTime>) -> bool {
+    let is_expired = backup
+        .status
+        .as_ref()
+        .is_some_and(|status| status.phase == BackupPhase::Expired);
+    !is_expired && artifact(backup).is_some_and(|artifact| until.is_none_or(|until| artifact.is_before(until)))
+}
+
+fn of_store(observed: &Observed, how: Option<&Restore>, schedule: &EtcdBackupSchedule) -> RestoreStatus {
+    let template = &schedule.spec.template;
+    let folder = RestoreFolder {
+        target: template.target.clone(),
+        path: schedule_folder(
+            &observed.names.namespace,
+            &template.cluster_ref.name,
+            &schedule.name_any(),
+        ),
+        history: None,
+        encryption: template.encryption.clone(),
+    };
+    RestoreStatus {
+        folder: Some(folder),
+        pod: restore_pod(how, &template.pod),
+        ..chosen(observed, how)
+    }
+}
+
+/// A restore reaches the store as the backup did. Labels and annotations select workload identities and network policies.
+fn restore_pod(how: Option<&Restore>, of_backup: &BackupPod) -> BackupPod {
+    let inherited = of_backup.clone();
+    let Some(own) = how.map(|how| how.pod.clone()) else {
+        return inherited;
+    };
+    BackupPod {
+        service_account_name: own.service_account_name.or(inherited.service_account_name),
+        https_proxy: own.https_proxy.or(inherited.https_proxy),
+        no_proxy: own.no_proxy.or(inherited.no_proxy),
+        labels: inherited.labels.into_iter().chain(own.labels).collect(),
+        annotations: inherited.annotations.into_iter().chain(own.annotations).collect(),
+        ..own
+    }
 }
 
 fn of_backup(observed: &Observed, how: Option<&Restore>, backup: &EtcdBackup) -> RestoreStatus {
@@ -233,7 +292,7 @@ fn of_backup(observed: &Observed, how: Option<&Restore>, backup: &EtcdBackup) ->
         object: Some(object),
         backup_name: Some(backup.name_any()),
         artifact,
-        pod: how.map_or_else(|| backup.spec.pod.clone(), |how| how.pod.clone()),
+        pod: restore_pod(how, &backup.spec.pod),
         ..chosen
     }
 }
@@ -243,6 +302,7 @@ fn chosen(observed: &Observed, how: Option<&Restore>) -> RestoreStatus {
     RestoreStatus {
         phase: RestorePhase::Restoring,
         object: None,
+        folder: None,
         cluster: None,
         backup_name: None,
         artifact: None,

@@ -143,7 +143,12 @@ fn new_attempt(observed: &Observed, failed: &RestoreStatus) -> Option<Plan> {
 /// Returns whether both restore the same data in the same way.
 fn is_same(chosen: &RestoreStatus, failed: &RestoreStatus) -> bool {
     let plain = |status: &RestoreStatus| {
-        let from = (status.object.clone(), status.cluster.clone(), status.until.clone());
+        let from = (
+            status.object.clone(),
+            status.folder.clone(),
+            status.cluster.clone(),
+            status.until.clone(),
+        );
         (from, status.pod.clone(), status.artifact.clone())
     };
     plain(chosen) == plain(failed)

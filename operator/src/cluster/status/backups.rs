@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::kube::conditions::stamp;
 use crate::state::context::Context;
 use crate::state::metrics::BackupFigures;
+use crate::work::backup::requested_at;
 
 /// Computes the summary and writes it if it changed. Does nothing if the cluster was deleted. Fails with code 409 if the
 /// cluster's status has changed in the meantime.
@@ -61,7 +62,7 @@ fn completed(backup: &EtcdBackup) -> Option<String> {
 
 fn newest(backups: &[EtcdBackup], so: impl Fn(BackupPhase) -> bool) -> Option<&EtcdBackup> {
     let so = backups.iter().filter(|one| so(phase(one)));
-    so.max_by_key(|one| (one.creation_timestamp(), one.name_any()))
+    so.max_by_key(|one| (requested_at(one), one.name_any()))
 }
 
 /// Returns None if the cluster has neither schedules nor backups. Times of deleted backups stay.

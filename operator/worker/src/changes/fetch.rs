@@ -7,7 +7,7 @@ use std::path::Path;
 use jiff::Timestamp;
 use taffrail_crds::{Artifact, PointInTime};
 
-use super::{ChangesName, stored};
+use super::{ChangesName, last_revision, stored};
 use crate::chunk_reader::{ChunkReader, read_blocking};
 use crate::keys::Identity;
 use crate::store::BackupStore;
@@ -27,6 +27,15 @@ pub async fn fetch(
 ) -> Result<Option<String>, WorkFailure> {
     fs::create_dir_all(folder).map_err(|error| WorkFailure::disk(folder, &error))?;
     read_changes(store, artifact, until, identities, Some(folder)).await
+}
+
+/// Returns a warning if changes are stored that a restore of the backup alone leaves out. The restore itself needs no
+/// listing, so it continues if that fails.
+pub async fn left_out(store: &BackupStore, backup: &Artifact) -> Option<String> {
+    let last = last_revision(&stored(store, backup.changes.as_ref()?).await.ok()?);
+    let (restored, _) = backup.latest_content();
+    (last > restored).then(|| format!("the backup ends at revision {restored}, and the recorded changes up to revision {last} were left out. To include \
+             them, restore again with source.folder, or with until"))
 }
 
 /// Checks that the changes after a backup are complete and undamaged.
@@ -139,7 +148,7 @@ fn check_complete(needed: &[&ChangesName], after: i64, until: &PointInTime) -> R
 }
 
 /// Reads an object, and writes its content to the folder if there is one.
-async fn read(
+pub async fn read(
     store: &BackupStore,
     key: &str,
     changes: &ChangesName,
@@ -147,7 +156,7 @@ async fn read(
     folder: Option<&Path>,
 ) -> Result<(), WorkFailure> {
     let object = format!("{key}/{}", changes.name);
-    let name = changes.name.split_inclusive(".changes").next().unwrap_or_default();
+    let name = changes.plain_name();
     let (path, identities) = (folder.map(|folder| folder.join(name)), identities.to_vec());
     let unpack = move |chunks: ChunkReader| {
         let disk = |error: &io::Error| WorkFailure::disk(path.as_deref().unwrap_or(Path::new("")), error);

@@ -23,7 +23,7 @@ use crate::store::BackupStore;
 use crate::{Outcome, WorkFailure};
 use status::SharedStatus;
 
-pub use fetch::{check, fetch};
+pub use fetch::{check, fetch, left_out, read};
 pub use prune::prune;
 pub use taffrail_changes::ChangesName;
 

@@ -36,7 +36,7 @@ pub async fn within(store: &BackupStore, request: &Fetch, mount_paths: &MountPat
         (object, unpacked.and_then(|()| validator.any()))
     })
     .await?;
-    write::checked(store, request, artifact.as_ref(), (object, bytes), summary)?;
+    write::checked(store, &request.key, artifact.as_ref(), (object, bytes), summary)?;
     if let Some(until) = &request.until {
         changes::check(store, artifact.as_ref(), until, &identities).await?;
     }

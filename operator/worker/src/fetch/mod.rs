@@ -5,23 +5,27 @@
 
 mod check;
 mod folder;
+mod moment;
 mod snapshot;
 mod write;
 
 use std::path::Path;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use taffrail_crds::Artifact;
 
+use super::catalog::Wanted;
 use super::manifest::{MANIFEST_BYTES_MAX, Manifest};
 use super::mount_paths::MountPaths;
 use super::progress::TransferProgress;
-use super::request::Fetch;
+use super::request::{Fetch, Lookup};
 use super::store::BackupStore;
 use super::{Outcome, Reason, WorkFailure, changes, keys};
 
 pub use check::check;
 pub use folder::{data_dir_in, remove_leftovers};
+pub use moment::{Downloaded, download};
 pub use snapshot::fetch_snapshot;
 
 /// A damaged object is downloaded a second time, because the transfer may have damaged it.
@@ -61,6 +65,16 @@ pub async fn from(store: &BackupStore, request: &Fetch, mount_paths: &MountPaths
     let folder = Path::new(&request.folder);
     folder::clear(folder)?;
     let identities = keys::identities(&mount_paths.identity, request.identity)?;
+    if let Some(selection) = &request.in_folder {
+        let wanted = Wanted::until(request.until.as_ref(), Timestamp::now());
+        let source = (request.key.as_str(), selection.history.as_deref());
+        let Downloaded { backup, .. } = download(store, source, wanted, &identities, folder).await?;
+        return Ok(Outcome::Fetched {
+            warning: left_out(store, request, Some(&backup)).await,
+            snapshot_bytes: unsigned(backup.snapshot_bytes),
+            artifact: Some(backup),
+        });
+    }
     let artifact = expected(store, request).await?;
     let bytes = size(store, &request.key, artifact.as_ref()).await?;
     folder::has_room(
@@ -70,13 +84,13 @@ pub async fn from(store: &BackupStore, request: &Fetch, mount_paths: &MountPaths
             .map_or(bytes, |artifact| unsigned(artifact.snapshot_bytes)),
         request.until.is_some(),
     )?;
-    let summary = download_verified(store, request, &identities, artifact.as_ref()).await?;
+    let summary = download_verified(store, &request.key, folder, &identities, artifact.as_ref()).await?;
     let warning = match &request.until {
         Some(until) => {
             let folder = folder.join(Fetch::CHANGES);
             changes::fetch(store, artifact.as_ref(), until, &identities, &folder).await?
         }
-        None => None,
+        None => left_out(store, request, artifact.as_ref()).await,
     };
     write::publish(folder, artifact.as_ref()).await?;
     Ok(Outcome::Fetched {
@@ -86,19 +100,51 @@ pub async fn from(store: &BackupStore, request: &Fetch, mount_paths: &MountPaths
     })
 }
 
+/// A verification, which has no data directory, needs no warning.
+async fn left_out(store: &BackupStore, request: &Fetch, backup: Option<&Artifact>) -> Option<String> {
+    changes::left_out(
+        store,
+        backup.filter(|_| request.until.is_none() && request.data_dir.is_some())?,
+    )
+    .await
+}
+
+/// Returns the result of a backup that was taken earlier.
+pub async fn lookup(
+    request: &Lookup,
+    mount_paths: &MountPaths,
+    progress: Arc<TransferProgress>,
+) -> Result<Outcome, WorkFailure> {
+    let store = BackupStore::open(&request.target, mount_paths, progress, request.stall_seconds)?;
+    let Some(manifest) = store
+        .read_small(&Manifest::key_of(&request.key), MANIFEST_BYTES_MAX)
+        .await?
+    else {
+        let message = format!(
+            "this backup was stored as {}, which no longer exists: create an EtcdBackup with another name for a new backup",
+            store.uri_of(&request.key)
+        );
+        return Err(WorkFailure::new(Reason::NotFound, message));
+    };
+    let artifact = Manifest::decode(&manifest)?.artifact;
+    size(&store, &request.key, Some(&artifact)).await?;
+    Ok(Outcome::Taken { artifact })
+}
+
 async fn download_verified(
     store: &BackupStore,
-    request: &Fetch,
+    key: &str,
+    folder: &Path,
     identities: &[crate::keys::Identity],
     artifact: Option<&Artifact>,
 ) -> Result<super::snapshot::SnapshotSummary, WorkFailure> {
     let mut attempt = 1;
     loop {
-        let failure = match write::write(store, request, identities, artifact).await {
+        let failure = match write::write(store, key, folder, identities, artifact).await {
             Ok(summary) => return Ok(summary),
             Err(failure) => failure,
         };
-        folder::clear(Path::new(&request.folder))?;
+        folder::clear(folder)?;
         let damaged = matches!(failure.reason, Reason::ChecksumMismatch | Reason::Truncated);
         if !damaged || attempt == ATTEMPTS {
             return Err(failure);

@@ -22,14 +22,15 @@ use crate::{Reason, WorkFailure};
 /// Downloads and verifies the snapshot. After a failure an incomplete file may remain.
 pub async fn write(
     store: &BackupStore,
-    request: &Fetch,
+    key: &str,
+    folder: &Path,
     identities: &[Identity],
     artifact: Option<&Artifact>,
 ) -> Result<SnapshotSummary, WorkFailure> {
-    let download = store.download(&request.key).await?;
+    let download = store.download(key).await?;
     let expected = download.bytes;
-    let (object, summary) = write_chunks(Path::new(&request.folder), download.into_chunks(), identities).await?;
-    checked(store, request, artifact, (object, expected), summary)
+    let (object, summary) = write_chunks(folder, download.into_chunks(), identities).await?;
+    checked(store, key, artifact, (object, expected), summary)
 }
 
 /// Writes an object to the snapshot file. Returns what has arrived, and the snapshot in it if that is valid.
@@ -65,12 +66,12 @@ fn to_disk(at: &Path, pieces: ChunkReader, identities: &[Identity]) -> (Packed, 
 /// Verifies all checksums. The object's own comes first, because damage inside follows from a damaged object.
 pub fn checked(
     store: &BackupStore,
-    request: &Fetch,
+    key: &str,
     artifact: Option<&Artifact>,
     (object, expected): (Packed, u64),
     summary: Result<SnapshotSummary, WorkFailure>,
 ) -> Result<SnapshotSummary, WorkFailure> {
-    let uri = store.uri_of(&request.key);
+    let uri = store.uri_of(key);
     if summary.as_ref().is_err_and(|failure| !failure.is_damage()) {
         return summary;
     }

@@ -4,15 +4,13 @@
 //! Invariant: objects without a readable manifest are kept, as is the newest complete backup, and files of others are
 //! never touched.
 
-mod names;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures::{StreamExt, TryStreamExt, stream};
 use jiff::{SignedDuration, Timestamp};
 
-use super::manifest::{ENDING, MANIFEST_BYTES_MAX, Manifest};
+use super::catalog::{self, names};
+use super::manifest::Manifest;
 use super::mount_paths::MountPaths;
 use super::progress::TransferProgress;
 use super::request::Prune;
@@ -20,8 +18,6 @@ use super::retention::{DatedBackup, kept};
 use super::store::{BackupStore, Listed};
 use super::{Outcome, Reason, WorkFailure, changes};
 
-/// Manifests that are read at the same time.
-const READS_MAX: usize = 8;
 /// Minimum age of an object without a manifest before it is deleted, because its upload may still be in progress.
 const ORPHAN_AGE: SignedDuration = SignedDuration::from_hours(24);
 /// Maximum size of the keys in the termination message.
@@ -111,13 +107,14 @@ async fn read_manifests(
     listed: &BTreeMap<String, Listed>,
     name: &str,
 ) -> Result<StoredManifests, WorkFailure> {
-    let candidates: Vec<&str> = listed
-        .keys()
-        .filter_map(|key| key.strip_suffix(ENDING))
-        .filter(|object| names::is_ours(object) && names::is_in(object, name))
-        .collect();
-    let read = stream::iter(candidates).map(|object| async move { Ok((object, manifest(store, object).await?)) });
-    let all: Vec<(&str, Option<Manifest>)> = read.buffer_unordered(READS_MAX).try_collect().await?;
+    let keys = listed.keys().map(String::as_str).filter(|key| names::is_in(key, name));
+    let mut all: Vec<(&str, Option<Manifest>)> = Vec::new();
+    for (object, manifest) in catalog::read_manifests(store, keys).await? {
+        let manifest =
+            manifest.inspect_err(|why| tracing::warn!(object, why, "keeping an object with an unreadable manifest"));
+        // A backup that somebody has copied here is kept as well.
+        all.push((object, manifest.ok().filter(|manifest| manifest.artifact.key == object)));
+    }
     let is_of_schedule = |manifest: &Manifest| {
         manifest.origin.schedule.as_ref() == Some(&request.schedule)
             && manifest.origin.cluster_uid == request.cluster_uid
@@ -133,24 +130,6 @@ async fn read_manifests(
         of_schedule,
         others,
         unreadable,
-    })
-}
-
-/// Returns None if the manifest is damaged, of a newer version, of another object, or deleted in the meantime. Such
-/// objects are kept.
-async fn manifest(store: &BackupStore, object: &str) -> Result<Option<Manifest>, WorkFailure> {
-    let text = match store.read_small(&Manifest::key_of(object), MANIFEST_BYTES_MAX).await {
-        Err(failure) if failure.reason == Reason::InvalidConfiguration => None,
-        text => text?,
-    };
-    let decoded = text.map(|text| Manifest::decode(&text));
-    Ok(match decoded {
-        Some(Ok(manifest)) if manifest.artifact.key == object => Some(manifest),
-        Some(Err(failure)) => {
-            tracing::warn!(object, %failure, "keeping an object with an unreadable manifest");
-            None
-        }
-        _ => None,
     })
 }
 

@@ -4,6 +4,7 @@
 //! becomes visible only when it is complete, every wait has a timeout, and memory use does not depend on object sizes.
 
 mod http;
+mod location;
 mod metadata;
 mod open;
 mod read;

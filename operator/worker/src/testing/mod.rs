@@ -58,6 +58,7 @@ pub fn fetch_of(key: &str, target: BackupTarget, folder: &std::path::Path) -> Fe
     Fetch {
         target,
         key: key.into(),
+        in_folder: None,
         artifact: None,
         until: None,
         identity: false,

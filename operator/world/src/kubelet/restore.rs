@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use taffrail_worker::request::{Outcome, PERMANENT_FAILURE, REQUEST, Request};
 
 use super::pods::status;
+use super::work::artifact_of;
 use super::{Data, claims_of, items, text};
 use crate::api::Key;
 use crate::etcd::{History, Member, hash};
@@ -54,6 +55,18 @@ fn work(state: &mut State, key: &Key, pod: &Value) -> Ends {
         ];
     }
     let (artifact, stored) = match request(pod) {
+        Request::Fetch(fetch) if fetch.in_folder.is_some() => {
+            let in_folder = state
+                .bucket
+                .iter()
+                .filter(|(key, _)| key.starts_with(&format!("{}/", fetch.key)));
+            let backups = in_folder.map(|(key, stored)| (artifact_of(key, stored), stored));
+            let early = backups.filter(|(backup, _)| fetch.until.as_ref().is_none_or(|until| backup.is_before(until)));
+            match early.max_by_key(|(_, stored)| stored.taken_at) {
+                Some((backup, stored)) => (Some(backup), stored.clone()),
+                None => return failed("BackupMissing", "there is no complete backup in the folder", false),
+            }
+        }
         Request::Fetch(fetch) => match state.bucket.get(&fetch.key) {
             Some(stored) => (fetch.artifact, stored.clone()),
             None => return failed("NotFound", "the backup was deleted from the store", true),

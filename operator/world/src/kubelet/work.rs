@@ -132,6 +132,16 @@ fn outcome(state: &mut State, request: &Request) -> Outcome {
     }
     match request {
         Request::Take(take) => taken(state, take),
+        Request::Lookup(lookup) => match state.bucket.get(&lookup.key) {
+            Some(stored) => Outcome::Taken {
+                artifact: artifact_of(&lookup.key, stored),
+            },
+            None => Outcome::Failed {
+                reason: "NotFound".into(),
+                message: "it no longer exists".into(),
+                permanent: true,
+            },
+        },
         Request::Check(check) => checked(state, check),
         Request::Prune(prune) => pruned(state, prune),
         Request::CheckBackup(fetch) => {
@@ -163,7 +173,7 @@ fn taken(state: &mut State, take: &Take) -> Outcome {
         root_password: history.root_password.clone(),
         auth: history.auth,
     };
-    let taken_at = state.bucket.entry(key.clone()).or_insert(stored).taken_at;
+    let artifact = artifact_of(&key, state.bucket.entry(key.clone()).or_insert(stored));
     let twice = state
         .bucket
         .values()
@@ -173,15 +183,21 @@ fn taken(state: &mut State, take: &Take) -> Outcome {
         state.violated(format!("{} is stored twice", take.origin.backup));
     }
     let artifact = Artifact {
-        uri: format!("volume://shelf/{key}"),
-        key,
-        revision: 7,
         member: take.members[0].name.clone(),
-        taken_at: taken_at.to_string(),
         changes: take.changes.clone(),
-        ..Artifact::default()
+        ..artifact
     };
     Outcome::Taken { artifact }
+}
+
+pub fn artifact_of(key: &str, stored: &Stored) -> Artifact {
+    Artifact {
+        uri: format!("volume://shelf/{key}"),
+        key: key.into(),
+        revision: 7,
+        taken_at: stored.taken_at.to_string(),
+        ..Artifact::default()
+    }
 }
 
 fn checked(state: &mut State, check: &Check) -> Outcome {

@@ -17,7 +17,7 @@ use print::OutputFormat;
 
 use crate::memory::MemoryLimit;
 
-pub use save::{save_to, write_snapshot};
+pub use save::save_to;
 
 #[derive(Subcommand)]
 pub enum SnapshotCommand {

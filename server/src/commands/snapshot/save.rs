@@ -1,13 +1,10 @@
 //! `taffrail snapshot save`: writes the state of a stopped member to a snapshot file.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use taffrail_changes::complete_file;
-use taffrail_store::View;
-use taffrail_store::backup::{BackupFacts, BackupStream};
+use taffrail_replay::write_snapshot;
 
 use crate::commands::offline::{ReplayedState, Salvage, StoppedMember};
 use crate::config::{ETCD_VERSION, storage_version_of};
@@ -50,14 +47,4 @@ pub fn save_to(state: &ReplayedState, path: &Path) -> Result<()> {
         println!("skipped {} entries that may not be committed", state.skipped_entries);
     }
     Ok(())
-}
-
-/// Returns the revision of the snapshot.
-pub fn write_snapshot(view: View, facts: BackupFacts, path: &Path) -> Result<i64> {
-    eprintln!("writing {}.part ...", path.display());
-    complete_file::write(path, |file| {
-        let outgoing = BackupStream::new(view, facts)?;
-        outgoing.send(|chunk| file.write_all(&chunk.bytes))?;
-        Ok(outgoing.summary().revision)
-    })
 }

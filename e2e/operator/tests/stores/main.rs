@@ -4,6 +4,8 @@
 //! `STORE_PROTECTED` expects that deletions are refused.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod download;
+
 use std::env;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -171,6 +173,24 @@ async fn backups_and_changes_are_stored_restored_and_pruned() {
         scene.member.put(put(format!("large/{number}"), noise)).await;
     }
     let large = scene.take(2).await;
+
+    let from_folder = json!({"do": "fetch", "key": "shop/demo/nightly", "inFolder": {}, "folder": scene.root.path().join("chosen"),
+                             "until": {"revision": small.revision + 1}});
+    let chosen = scene.work(from_folder).await.unwrap();
+    assert!(
+        matches!(&chosen, Outcome::Fetched { artifact: Some(backup), .. } if *backup == small),
+        "{chosen:?}"
+    );
+    let found = scene.work(json!({"do": "lookup", "key": small.key})).await;
+    assert_eq!(
+        found,
+        Ok(Outcome::Taken {
+            artifact: small.clone()
+        })
+    );
+    let snapshot_only =
+        json!({"do": "fetch", "key": small.key, "folder": scene.root.path().join("only"), "dataDir": "etcd"});
+    assert!(format!("{:?}", scene.work(snapshot_only).await.unwrap()).contains("were left out"));
 
     let prune = json!({"do": "prune", "retention": {"last": 1}, "schedule": "shop/nightly", "clusterUid": "1"});
     let Outcome::Pruned {

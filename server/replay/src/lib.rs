@@ -1,24 +1,24 @@
-//! `taffrail changes replay`: turns a snapshot and later changes into a later snapshot.
+//! Turns a snapshot and later changes into a later snapshot, for `taffrail changes replay` and `kubectl taffrail download`.
 
 use std::collections::{BTreeSet, HashMap};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use jiff::Timestamp;
-use taffrail_changes::{ChangeFile, ChangeFolder, Revision, by_revision, last_revision};
+use taffrail_changes::{ChangeFile, ChangeFolder, Revision, by_revision, complete_file, last_revision, parse_time};
 use taffrail_proto::etcdserverpb::alarm_request::AlarmAction;
 use taffrail_proto::etcdserverpb::{
     AlarmRequest, InternalRaftRequest, LeaseGrantRequest, LeaseRevokeRequest, RequestHeader,
 };
 use taffrail_proto::taffrailpb::RecordedChanges;
-use taffrail_store::backup::{self, BackupFacts, RestoreOptions};
-use taffrail_store::{Applied, Applier, Entry, Options, Position, ROOT, Store};
+use taffrail_store::backup::{self, Backup, BackupFacts, BackupStream, RestoreOptions};
+use taffrail_store::{Applied, Applier, Entry, Options, Position, ROOT, Store, View};
 
-use crate::commands::snapshot::write_snapshot;
-use crate::config::{ETCD_VERSION, storage_version_of};
-use crate::memory::MemoryLimit;
-
+/// Snapshots of etcd 3.5 have no storage version, and that release ignores it.
+const OLDEST_STORAGE_VERSION: &str = "3.6.0";
+const PROGRESS_LINES_MAX: usize = 20;
 const BATCH_REQUESTS_MAX: usize = 512;
 /// For a lease that was revoked before its TTL was recorded.
 const UNKNOWN_TTL_S: i64 = 3600;
@@ -26,25 +26,29 @@ const UNKNOWN_TTL_S: i64 = 3600;
 #[derive(Args)]
 pub struct Replay {
     /// A snapshot file of the cluster from before the moment
-    snapshot: PathBuf,
+    pub snapshot: PathBuf,
     /// The snapshot file to create; restore it like any other
-    new_snapshot: PathBuf,
+    pub new_snapshot: PathBuf,
     /// The folder with the recorded changes
     #[arg(long)]
-    dir: PathBuf,
+    pub dir: PathBuf,
     /// The last revision to include; by default all that were recorded
     #[arg(long)]
-    revision: Option<i64>,
-    /// The last moment to include, such as 2026-12-21T10:15:00Z
-    #[arg(long, conflicts_with = "revision")]
-    time: Option<Timestamp>,
+    pub revision: Option<i64>,
+    /// The last moment to include, such as 2026-12-21T10:15:00Z or "10m ago"
+    #[arg(long, value_parser = parse_time, conflicts_with = "revision")]
+    pub time: Option<Timestamp>,
     /// Accept a snapshot file without a valid checksum, such as one copied from a data directory
     #[arg(long)]
-    skip_hash_check: bool,
+    pub skip_hash_check: bool,
+    /// The caller knows that the folder has all changes up to `time`, although it may have no later ones.
+    #[arg(skip)]
+    pub is_time_covered: bool,
 }
 
 impl Replay {
-    pub fn run(&self) -> Result<()> {
+    /// Returns the revision of the new snapshot.
+    pub fn run(&self, options: RestoreOptions) -> Result<i64> {
         let new = &self.new_snapshot;
         ensure!(!new.exists(), "{} already exists: choose another file", new.display());
         let folder = ChangeFolder::open(&self.dir)?;
@@ -53,7 +57,7 @@ impl Replay {
         eprintln!("reading {} ...", self.snapshot.display());
         let options = RestoreOptions {
             skip_hash_check: self.skip_hash_check,
-            ..MemoryLimit::new(None).restore_options()
+            ..options
         };
         let dir = work.path().join("store");
         backup::restore(&self.snapshot, &dir, &options, None)?;
@@ -61,13 +65,13 @@ impl Replay {
         let mut state = ReplayedSnapshot::new(store, applier);
         self.check_begin(&folder, state.revision)?;
         self.replay(&folder, &mut state)?;
+        // etcd refuses to start on the storage version of a later release.
+        let storage_version = Backup::open(&self.snapshot)?.storage_version()?;
         let facts = BackupFacts {
-            storage_version: storage_version_of(ETCD_VERSION),
+            storage_version: storage_version.unwrap_or_else(|| OLDEST_STORAGE_VERSION.into()),
             ..BackupFacts::default()
         };
-        write_snapshot(state.store.view(), facts, new)?;
-        println!("saved revision {} to {}", state.revision, new.display());
-        Ok(())
+        write_snapshot(state.store.view(), facts, new)
     }
 
     /// Fails if the snapshot has changes from after the moment.
@@ -107,7 +111,7 @@ impl Replay {
                 self.dir.display()
             ),
             (None, Some(wanted)) => bail!("revision {wanted} was not recorded: the last one is {}", state.revision),
-            (None, None) if self.time.is_some() => {
+            (None, None) if self.time.is_some() && !self.is_time_covered => {
                 eprintln!("nothing was recorded after revision {}", state.revision);
             }
             (None, None) => {}
@@ -120,8 +124,10 @@ impl Replay {
         let survey = Survey::of(files, self.time)?;
         state.ttls.extend(survey.ttls);
         let mut wanted = survey.records_wanted;
-        for file in files {
-            eprintln!("applying {} ...", file.path.display());
+        for (number, file) in files.iter().enumerate() {
+            if number % files.len().div_ceil(PROGRESS_LINES_MAX) == 0 {
+                eprintln!("applying changes: file {} of {} ...", number + 1, files.len());
+            }
             for changes in file.read()? {
                 if wanted == 0 {
                     return Ok(true);
@@ -135,6 +141,16 @@ impl Replay {
         }
         Ok(false)
     }
+}
+
+/// Returns the revision of the snapshot.
+pub fn write_snapshot(view: View, facts: BackupFacts, path: &Path) -> Result<i64> {
+    eprintln!("writing {}.part ...", path.display());
+    complete_file::write(path, |file| {
+        let outgoing = BackupStream::new(view, facts)?;
+        outgoing.send(|chunk| file.write_all(&chunk.bytes))?;
+        Ok(outgoing.summary().revision)
+    })
 }
 
 /// What must be known before the first change is applied.

@@ -1,0 +1,150 @@
+//! `kubectl taffrail backups` and `download` on a directory, without Kubernetes.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
+use taffrail_e2e::{Exit, Member, program, restore, wait};
+
+use crate::{CHANGES, Scene, restored};
+
+/// Encrypts nothing but the data of these tests.
+const IDENTITY: &str = "AGE-SECRET-KEY-1QURSWPC8QURSWPC8QURSWPC8QURSWPC8QURSWPC8QURSWPC8QURSKMP32K";
+
+impl Scene {
+    async fn encrypted(program: &Path) -> Self {
+        let mut scene = Self::new().await;
+        scene.member = Member::builder().program(program).start().await;
+        scene.target = json!({"volume": {"claimName": "backups"}});
+        fs::create_dir(&scene.mount_paths.identity).unwrap();
+        fs::write(
+            scene.identity(),
+            format!("\u{feff}# saved by Notepad\r\n{IDENTITY}\r\n"),
+        )
+        .unwrap();
+        scene
+    }
+
+    fn identity(&self) -> PathBuf {
+        self.mount_paths.identity.join("identity")
+    }
+
+    fn plugin(&self, command: &str, args: &[&str]) -> Exit {
+        let folder = self.mount_paths.volume.join("shop/demo/nightly");
+        restore::run(
+            program::plugin(),
+            &[&[command, folder.to_str().unwrap()], args].concat(),
+        )
+    }
+
+    /// Returns the file, or the output of the failure.
+    fn download(&self, args: &[&str]) -> Result<PathBuf, String> {
+        let dir = tempfile::tempdir_in(&self.root).unwrap().keep();
+        let (file, identity) = (dir.join("then.db"), self.identity());
+        let exit = self.plugin(
+            "download",
+            &[&[file.to_str().unwrap(), "-i", identity.to_str().unwrap()], args].concat(),
+        );
+        let is_saved = exit.code == Some(0);
+        assert_eq!(
+            fs::read_dir(dir).unwrap().count(),
+            usize::from(is_saved),
+            "{}",
+            exit.log
+        );
+        if is_saved { Ok(file) } else { Err(exit.log) }
+    }
+
+    async fn assert_downloads(&self, args: &[&str], revision: i64) {
+        let member = restored(&self.download(args).unwrap()).await;
+        assert_eq!(member.revision().await, revision, "{args:?}");
+        assert_eq!(member.hash_kv(0).await.hash, self.member.hash_kv(revision).await.hash);
+    }
+}
+
+fn flip_last_byte(file: &Path) {
+    let mut bytes = fs::read(file).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(file, bytes).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn the_requested_moment_is_downloaded_or_nothing() {
+    let scene = Scene::encrypted(program::taffrail()).await;
+    let (_, restorable_from) = scene.take(1).await.latest_content();
+    wait::until("the backup to be in the past", async || {
+        Timestamp::now() > restorable_from
+    })
+    .await;
+    scene.record().await;
+    let (middle, time) = (scene.member.revision().await, Timestamp::now());
+    let second = scene.take(2).await;
+    scene.record().await;
+    let last = scene.member.revision().await;
+
+    let catalog: Value = serde_json::from_str(&scene.plugin("backups", &["-ojson"]).success()).unwrap();
+    assert_eq!(catalog["histories"][0]["ranges"][0]["until"]["revision"], last);
+    assert!(scene.plugin("backups", &[]).success().contains(&format!(" 1-{last} ")));
+    scene.assert_downloads(&[], last).await;
+    scene.assert_downloads(&["--revision=3"], 3).await;
+    scene
+        .assert_downloads(&["--time", &time.to_string().replace('T', " ")], middle)
+        .await;
+
+    let future = (time + SignedDuration::from_hours(1)).to_string();
+    assert!(
+        scene
+            .download(&["--time", &future])
+            .unwrap_err()
+            .contains(&format!("revision {last},"))
+    );
+    assert!(
+        scene
+            .download(&["--time=1h ago"])
+            .unwrap_err()
+            .contains("nearest later")
+    );
+    let without_key = scene.plugin("download", &[scene.root.path().join("no.db").to_str().unwrap()]);
+    assert!(
+        without_key.code == Some(4) && without_key.log.contains("--identity"),
+        "{}",
+        without_key.log
+    );
+
+    flip_last_byte(&scene.mount_paths.volume.join(second.key));
+    scene.assert_downloads(&[], last).await;
+    for file in fs::read_dir(scene.mount_paths.volume.join(CHANGES)).unwrap().flatten() {
+        if file.file_name().to_str().unwrap() >= format!("{:020}", middle + 1).as_str() {
+            flip_last_byte(&file.path());
+        }
+    }
+    let refusal = scene.download(&[]).unwrap_err();
+    assert!(refusal.contains(&format!("revision {middle},")), "{refusal}");
+    scene
+        .assert_downloads(&["--revision", &middle.to_string()], middle)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn each_release_of_etcd_starts_on_a_download_of_its_own_data() {
+    for (etcd, etcdutl) in program::required_releases("upstream/etcd")
+        .iter()
+        .zip(program::required_releases("etcdutl"))
+    {
+        let scene = Scene::encrypted(etcd).await;
+        scene.take(1).await;
+        scene.record().await;
+        let mut member = Member::builder().program(etcd).build();
+        member.restore(&etcdutl, &scene.download(&[]).unwrap(), &[]).success();
+        member.start().await;
+        assert_eq!(member.revision().await, scene.member.revision().await, "{etcd:?}");
+        assert_eq!(
+            member.hash_kv(0).await.hash,
+            scene.member.hash_kv(0).await.hash,
+            "{etcd:?}"
+        );
+    }
+}
