@@ -26,7 +26,9 @@ fn place_of_type(field: &str) -> String {
         ("tls.peer", "tls.client"),
         ("spec.template.", "spec."),
         ("spec.bootstrap.restore.source.object.target", "spec.target"),
+        ("spec.bootstrap.restore.source.folder.target", "spec.target"),
         ("spec.bootstrap.restore.source.object.encryption", "spec.encryption"),
+        ("spec.bootstrap.restore.source.folder.encryption", "spec.encryption"),
         ("spec.bootstrap.restore.pod", "spec.pod"),
         ("spec.bootstrap.adopt.cluster", "spec.bootstrap.restore.source.cluster"),
     ];
