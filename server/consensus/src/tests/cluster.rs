@@ -460,11 +460,18 @@ async fn the_log_is_purged_by_size_and_a_member_that_was_away_needs_one_snapshot
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn abandoned_proposals_count_against_the_limit_of_the_leader() {
-    let nodes = founded_with(3, |home| home.config.settings.buffers.message_bytes = 4000).await;
+    let nodes = founded_with(3, |home| {
+        home.config.settings.buffers.message_bytes = 4000;
+        // A new leader would append an entry of its own.
+        home.config.settings.election_timeout = Duration::from_secs(5);
+    })
+    .await;
     let lead = &nodes[leader(&nodes).await];
     propose_all(lead, 0..1).await;
     let before = lead.node.progress().applied_index;
     for living in &nodes {
+        // Otherwise the answer to a new entry could pass the gate together with an earlier answer.
+        living.node.wait_applied(before).await;
         living.home.gates.entries.close_from(before + 1);
     }
     for (number, living) in (1..30).zip(nodes.iter().cycle()) {
