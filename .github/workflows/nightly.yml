@@ -13,7 +13,7 @@ jobs:
       fail-fast: false
       matrix:
         part: [everything, simulation, sim_bugs, explorer, fuzz, hostile, fleet, previous_etcd, readme, release,
-               dockerfiles, kind_scenarios, kubernetes_versions, stores, benchmark]
+               dockerfiles, kind_scenarios, kubernetes_versions, stores, disaster, benchmark]
     name: ${{ matrix.part }}
     runs-on: ubuntu-24.04
     timeout-minutes: 350

@@ -17,6 +17,10 @@ spec:
   storage:
     size: 8Gi
 
+# -- The spec of an ExternalEtcd. If it is set, the chart creates no EtcdCluster, ignores spec and networkPolicy, and
+# backup applies to that etcd.
+external: {}
+
 backup:
   # -- Create an EtcdBackupSchedule. Requires backup.spec.template.target. To pause a schedule that exists, set
   # backup.spec.suspend.

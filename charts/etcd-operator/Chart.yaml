@@ -18,6 +18,7 @@ annotations:
     - {kind: EtcdBackupSchedule, version: v1alpha1, name: etcdbackupschedules.etcd.taffrail.dev, displayName: EtcdBackupSchedule, description: 'regular backups, and how long they are kept'}
     - {kind: EtcdDefragmentation, version: v1alpha1, name: etcddefragmentations.etcd.taffrail.dev, displayName: EtcdDefragmentation, description: 'a defragmentation, once or regularly'}
     - {kind: EtcdRollback, version: v1alpha1, name: etcdrollbacks.etcd.taffrail.dev, displayName: EtcdRollback, description: 'a rollback of a cluster to a backup'}
+    - {kind: ExternalEtcd, version: v1alpha1, name: externaletcds.etcd.taffrail.dev, displayName: ExternalEtcd, description: 'an etcd that is backed up, but managed by other means'}
     - {kind: EtcdUser, version: v1alpha1, name: etcdusers.etcd.taffrail.dev, displayName: EtcdUser, description: 'a user in etcd'}
     - {kind: EtcdRole, version: v1alpha1, name: etcdroles.etcd.taffrail.dev, displayName: EtcdRole, description: 'a role in etcd'}
   artifacthub.io/crdsExamples: |

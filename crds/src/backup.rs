@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 use crate::tls::is_false;
-use crate::{BackupTarget, ChangeRecording, Compression, Encryption, RecordedChanges};
+use crate::{BackupTarget, ChangeRecording, Compression, Encryption, RecordedChanges, Recoverable};
 
-/// One backup of an EtcdCluster.
+/// One backup of an EtcdCluster or ExternalEtcd.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "etcd.taffrail.dev",
@@ -33,7 +33,7 @@ use crate::{BackupTarget, ChangeRecording, Compression, Encryption, RecordedChan
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdBackupSpec {
-    pub cluster_ref: ClusterRef,
+    pub cluster_ref: SourceRef,
     pub target: BackupTarget,
     /// How the snapshot is compressed.
     #[serde(default)]
@@ -54,6 +54,62 @@ pub struct EtcdBackupSpec {
     /// Settings of the pods that do the work.
     #[serde(default)]
     pub pod: BackupPod,
+}
+
+/// The EtcdCluster or ExternalEtcd to back up, in the same namespace.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct SourceRef {
+    /// `EtcdCluster` (default) or `ExternalEtcd`.
+    #[serde(default, skip_serializing_if = "SourceKind::is_default")]
+    pub kind: SourceKind,
+    /// Name of the object.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum SourceKind {
+    #[default]
+    EtcdCluster,
+    ExternalEtcd,
+}
+
+impl SourceKind {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl SourceRef {
+    pub fn cluster(name: &str) -> Self {
+        Self {
+            kind: SourceKind::EtcdCluster,
+            name: name.into(),
+        }
+    }
+
+    pub fn external(name: &str) -> Self {
+        Self {
+            kind: SourceKind::ExternalEtcd,
+            name: name.into(),
+        }
+    }
+
+    pub fn is_external(&self) -> bool {
+        self.kind == SourceKind::ExternalEtcd
+    }
+
+    /// Returns the name of the EtcdCluster, or an empty text for another kind.
+    pub fn cluster_name(&self) -> &str {
+        if self.is_external() { "" } else { &self.name }
+    }
+
+    /// Returns a name that is unique among both kinds, as in the label `cluster` of metrics.
+    pub fn qualified_name(&self) -> String {
+        let prefix = if self.is_external() { "externaletcd/" } else { "" };
+        format!("{prefix}{}", self.name)
+    }
 }
 
 /// An EtcdCluster in the same namespace.
@@ -232,7 +288,7 @@ pub struct Verification {
     pub message: Option<String>,
 }
 
-/// Makes backups of an EtcdCluster on a schedule, and removes old ones.
+/// Makes backups of an EtcdCluster or ExternalEtcd on a schedule, and removes old ones.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "etcd.taffrail.dev",
@@ -378,6 +434,9 @@ pub struct EtcdBackupScheduleStatus {
     /// Which changes are stored, if `spec.recordChanges` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes: Option<RecordedChanges>,
+    /// Which moments can be restored from the store, if `spec.recordChanges` or `spec.retention` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recoverable: Option<Recoverable>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -45,6 +45,37 @@ pub struct RecordedChanges {
     pub error: Option<String>,
 }
 
+/// Which moments can be restored from a schedule's store.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct Recoverable {
+    /// When the store was listed (RFC 3339). Changes that were recorded since then are added once a minute.
+    #[serde(default)]
+    pub listed_at: String,
+    /// Oldest first. Moments between two ranges cannot be restored. Empty while retention deletes backups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ranges: Vec<RecoverableRange>,
+    /// Number of ranges between the first and the second one that are not shown. `kubectl taffrail backups` lists all.
+    #[serde(default)]
+    pub omitted: u32,
+}
+
+/// Backups that recorded changes connect without a gap, or a single backup.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoverableRange {
+    /// The history that the revisions belong to.
+    pub history: String,
+    /// The first moment (RFC 3339).
+    pub from: String,
+    /// The last moment (RFC 3339). It stays at the last change while the cluster is idle.
+    pub until: String,
+    /// The first revision.
+    pub from_revision: i64,
+    /// The last revision.
+    pub until_revision: i64,
+}
+
 /// A revision or a moment. Set exactly one field.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]

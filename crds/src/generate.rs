@@ -5,6 +5,7 @@ use kube::CustomResourceExt;
 
 use crate::{
     EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdRollback, EtcdUser,
+    ExternalEtcd,
 };
 
 /// A kind, and the file with its definition.
@@ -16,7 +17,7 @@ pub struct Kind {
 }
 
 /// All kinds.
-pub const KINDS: [Kind; 8] = [
+pub const KINDS: [Kind; 9] = [
     Kind {
         name: "EtcdCluster",
         file: "etcdclusters.yaml",
@@ -56,6 +57,11 @@ pub const KINDS: [Kind; 8] = [
         name: "EtcdRole",
         file: "etcdroles.yaml",
         definition: EtcdRole::crd,
+    },
+    Kind {
+        name: "ExternalEtcd",
+        file: "externaletcds.yaml",
+        definition: ExternalEtcd::crd,
     },
 ];
 

@@ -35,15 +35,25 @@ pub const ROLL_BACK_ANNOTATIONS: [&str; 5] = [
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.reason"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    validation = Rule::new("self.spec.clusterRef == oldSelf.spec.clusterRef && self.spec.acceptDataLoss == oldSelf.spec.acceptDataLoss && self.spec.backupName == oldSelf.spec.backupName && has(self.spec.until) == has(oldSelf.spec.until) && (!has(self.spec.until) || self.spec.until == oldSelf.spec.until)").message("only cancel, deadline and backupOf can be changed: create another EtcdRollback")
+    validation = Rule::new("self.spec.clusterRef == oldSelf.spec.clusterRef && self.spec.acceptDataLoss == oldSelf.spec.acceptDataLoss && has(self.spec.backupName) == has(oldSelf.spec.backupName) && (!has(self.spec.backupName) || self.spec.backupName == oldSelf.spec.backupName) && has(self.spec.scheduleName) == has(oldSelf.spec.scheduleName) && (!has(self.spec.scheduleName) || self.spec.scheduleName == oldSelf.spec.scheduleName) && has(self.spec.history) == has(oldSelf.spec.history) && (!has(self.spec.history) || self.spec.history == oldSelf.spec.history) && has(self.spec.until) == has(oldSelf.spec.until) && (!has(self.spec.until) || self.spec.until == oldSelf.spec.until)").message("only cancel, deadline and backupOf can be changed: create another EtcdRollback")
 )]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.backupName) ? !has(self.scheduleName) && !has(self.history) : has(self.scheduleName) && has(self.until)").message("must have either backupName, or scheduleName with until and optionally history"))]
 pub struct EtcdRollbackSpec {
     pub cluster_ref: ClusterRef,
     pub accept_data_loss: ClusterIdentity,
     /// An EtcdBackup in this namespace.
     #[schemars(length(min = 1, max = 253))]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub backup_name: String,
+    /// Instead of `backupName`: an EtcdBackupSchedule in this namespace. The backup for `until` is chosen from its store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub schedule_name: Option<String>,
+    /// With `scheduleName`: the history to restore. Needed only if several have the wanted moment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    pub history: Option<String>,
     /// The EtcdCluster that the backup belongs to, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
@@ -118,6 +128,17 @@ pub struct SeenRollback {
     pub started: bool,
 }
 
+impl EtcdRollbackSpec {
+    /// Names the backup or the store, for messages and comparisons.
+    pub fn source(&self) -> String {
+        match (&self.schedule_name, &self.history) {
+            (None, _) => self.backup_name.clone(),
+            (Some(schedule), None) => format!("a stored backup of {schedule}"),
+            (Some(schedule), Some(history)) => format!("a stored backup of {schedule} in the history {history}"),
+        }
+    }
+}
+
 impl ClusterIdentity {
     pub fn of(cluster: &EtcdCluster) -> Self {
         Self {
@@ -142,6 +163,8 @@ impl EtcdRollback {
             },
             accept_data_loss: ClusterIdentity::of(cluster),
             backup_name: backup.to_owned(),
+            schedule_name: None,
+            history: None,
             backup_of: None,
             until,
             deadline: None,

@@ -1,6 +1,6 @@
 //! The operator: reconciles EtcdClusters, their backups, and their users.
 //!
-//! Each folder imports only those after it: `runtime`; the controllers `access`, `schedule`, `backup` and
+//! Each folder imports only those after it: `runtime`; the controllers `access`, `schedule`, `backup`, `external` and
 //! `defragmentation`; `cluster`; `work`; `state`; `kube`.
 
 pub mod access;
@@ -11,6 +11,7 @@ mod cron;
 pub mod defaults;
 pub mod defragmentation;
 pub mod error;
+pub mod external;
 mod kube;
 pub mod names;
 pub mod problem;

@@ -42,7 +42,11 @@ pub const RULES: [Rule; 19] = [
         &["etcdbackups"],
         &["get", "list", "watch", "create", "patch", "delete"],
     ),
-    rule("etcd.taffrail.dev", &["etcdbackupschedules"], &["get", "list", "watch"]),
+    rule(
+        "etcd.taffrail.dev",
+        &["etcdbackupschedules", "externaletcds"],
+        &["get", "list", "watch"],
+    ),
     // Annotations of a cluster can request a rollback.
     rule("etcd.taffrail.dev", &["etcdrollbacks"], &["list", "watch", "create"]),
     // A policy creates defragmentations, and deletes old ones.
@@ -67,6 +71,7 @@ pub const RULES: [Rule; 19] = [
             "etcdrollbacks/status",
             "etcdusers/status",
             "etcdroles/status",
+            "externaletcds/status",
         ],
         &["patch"],
     ),

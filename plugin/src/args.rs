@@ -258,6 +258,13 @@ pub struct RollBackFlags {
     pub to: Option<String>,
     #[command(flatten)]
     pub until: PointInTimeFlags,
+    /// Choose the backup from the store of this EtcdBackupSchedule. Default: the cluster's only schedule that records
+    /// changes.
+    #[arg(long, conflicts_with_all = ["to", "cancel"])]
+    pub schedule: Option<String>,
+    /// The history to restore, if several have the revision or time.
+    #[arg(long, conflicts_with_all = ["to", "cancel"])]
+    pub history: Option<String>,
     /// Repeat the cluster's name to confirm that everything written after the backup will be lost.
     #[arg(long, value_name = "CLUSTER", required_unless_present = "cancel")]
     pub accept_data_loss: Option<String>,

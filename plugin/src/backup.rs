@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 use kube::api::ListParams;
-use taffrail_crds::{BackupPhase, ClusterRef, EtcdBackup, EtcdBackupSchedule, EtcdBackupSpec};
+use taffrail_crds::{BackupPhase, EtcdBackup, EtcdBackupSchedule, EtcdBackupSpec, SourceRef};
 
 use crate::args::BackupFlags;
 use crate::failure::CommandError;
@@ -12,10 +12,13 @@ use crate::show::bytes;
 use crate::{create, find};
 
 pub async fn run(session: &Session, flags: BackupFlags) -> Result<(), CommandError> {
-    find::cluster(session, &flags.cluster).await?;
-    let mut spec = spec(session, &flags).await?;
+    let source = match find::source(session, &flags.cluster).await? {
+        find::Source::Cluster(cluster) => SourceRef::cluster(&cluster.name_any()),
+        find::Source::External(external) => SourceRef::external(&external.name_any()),
+    };
+    let mut spec = spec(session, &source, &flags).await?;
     spec.verify |= flags.verify;
-    let stamped = || format!("{}-{}", flags.cluster, session.stamp());
+    let stamped = || format!("{}-{}", source.name, session.stamp());
     let name = flags.name.clone().unwrap_or_else(stamped);
     let verify = spec.verify;
     let mut backup = EtcdBackup::new(&name, spec);
@@ -27,25 +30,22 @@ pub async fn run(session: &Session, flags: BackupFlags) -> Result<(), CommandErr
     }
 }
 
-async fn spec(session: &Session, flags: &BackupFlags) -> Result<EtcdBackupSpec, CommandError> {
-    let cluster_ref = ClusterRef {
-        name: flags.cluster.clone(),
-    };
+async fn spec(session: &Session, source: &SourceRef, flags: &BackupFlags) -> Result<EtcdBackupSpec, CommandError> {
     if let Some(target) = flags.target.target() {
         return Ok(EtcdBackupSpec {
             target,
             encryption: flags.target.encryption(),
-            ..plain(cluster_ref)
+            ..plain(source)
         });
     }
     let schedule = match &flags.schedule {
         Some(name) => find::named(session, name).await?,
-        None => single_schedule(session, &flags.cluster).await?,
+        None => single_schedule(session, &source.qualified_name()).await?,
     };
-    of_schedule(&flags.cluster, &schedule)
+    of_schedule(&source.qualified_name(), &schedule)
 }
 
-fn plain(cluster_ref: ClusterRef) -> EtcdBackupSpec {
+fn plain(cluster_ref: &SourceRef) -> EtcdBackupSpec {
     let least = serde_json::json!({"clusterRef": cluster_ref, "target": {}});
     serde_json::from_value(least).expect("every other field has a default")
 }
@@ -53,8 +53,8 @@ fn plain(cluster_ref: ClusterRef) -> EtcdBackupSpec {
 /// Returns the schedule's template. Refuses a schedule of another cluster, whose target is not meant for this cluster.
 fn of_schedule(cluster: &str, schedule: &EtcdBackupSchedule) -> Result<EtcdBackupSpec, CommandError> {
     let spec = &schedule.spec.template;
-    if spec.cluster_ref.name != cluster {
-        let (name, other) = (schedule.name_any(), &spec.cluster_ref.name);
+    if spec.cluster_ref.qualified_name() != cluster {
+        let (name, other) = (schedule.name_any(), &spec.cluster_ref.qualified_name());
         return Err(CommandError::Wrong(format!(
             "the schedule {name} belongs to the cluster {other}, not to {cluster}"
         )));
@@ -68,7 +68,7 @@ async fn single_schedule(session: &Session, cluster: &str) -> Result<EtcdBackupS
     let mut of_it = list
         .items
         .into_iter()
-        .filter(|one| one.spec.template.cluster_ref.name == cluster);
+        .filter(|one| one.spec.template.cluster_ref.qualified_name() == cluster);
     let (first, others) = (of_it.next(), of_it.map(|one| one.name_any()).collect::<Vec<_>>());
     match first {
         Some(only) if others.is_empty() => {

@@ -6,7 +6,7 @@ use kube::api::ListParams;
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
-use taffrail_crds::{CLUSTER, EtcdCluster};
+use taffrail_crds::{CLUSTER, EtcdCluster, ExternalEtcd};
 
 use crate::failure::CommandError;
 use crate::session::Session;
@@ -19,6 +19,23 @@ const SUGGESTIONS_MAX: usize = 5;
 /// Returns the EtcdCluster. The error suggests existing names.
 pub async fn cluster(session: &Session, name: &str) -> Result<EtcdCluster, CommandError> {
     named(session, name).await
+}
+
+pub enum Source {
+    Cluster(Box<EtcdCluster>),
+    External(Box<ExternalEtcd>),
+}
+
+/// Returns the EtcdCluster, or else the ExternalEtcd of this name. `externaletcd/NAME` selects the latter.
+pub async fn source(session: &Session, name: &str) -> Result<Source, CommandError> {
+    let external = async |name: &str| Ok(Source::External(Box::new(named(session, name).await?)));
+    if let Some(name) = name.strip_prefix("externaletcd/") {
+        return external(name).await;
+    }
+    match cluster(session, name).await {
+        Err(missing @ CommandError::Missing(_)) => external(name).await.or(Err(missing)),
+        found => Ok(Source::Cluster(found?.into())),
+    }
 }
 
 /// Returns an object. The error suggests existing names.

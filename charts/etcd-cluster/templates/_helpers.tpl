@@ -22,3 +22,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- toYaml (merge $kept .Values.annotations) -}}
 {{- end -}}
+
+{{- define "etcd-cluster.kind" -}}
+{{- if .Values.external }}ExternalEtcd{{ else }}EtcdCluster{{ end -}}
+{{- end -}}

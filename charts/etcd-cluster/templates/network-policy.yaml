@@ -1,5 +1,5 @@
 {{- with .Values.networkPolicy }}
-{{- if .enabled }}
+{{- if and .enabled (not $.Values.external) }}
 {{- $name := include "etcd-cluster.name" $ }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -4,6 +4,9 @@
 {{- fail "backup.spec.template.target is required: set where backups are stored" }}
 {{- end }}
 {{- $_ := set $spec.template "clusterRef" (dict "name" (include "etcd-cluster.name" .)) }}
+{{- if .Values.external }}
+{{- $_ := set $spec.template.clusterRef "kind" "ExternalEtcd" }}
+{{- end }}
 apiVersion: etcd.taffrail.dev/v1alpha1
 kind: EtcdBackupSchedule
 metadata:

@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: A backup failed.
           description: >-
-            EtcdCluster {{ $labels.namespace }}/{{ $labels.cluster }}: a backup failed or was found to be unusable
+            Cluster {{ $labels.namespace }}/{{ $labels.cluster }}: a backup failed or was found to be unusable
             within the last hour.
           runbook_url: docs/operations/alerts/backups.md#taffrailbackupfailed
       - alert: TaffrailBackupNotReady
@@ -22,7 +22,7 @@ groups:
         annotations:
           summary: The cluster has no good recent backup.
           description: >-
-            EtcdCluster {{ $labels.namespace }}/{{ $labels.cluster }}: the newest backup failed or is unusable, or a
+            Cluster {{ $labels.namespace }}/{{ $labels.cluster }}: the newest backup failed or is unusable, or a
             schedule has made no good backup for two of its periods. See the condition BackupReady.
           runbook_url: docs/operations/alerts/backups.md#taffrailbackupnotready
       - alert: TaffrailBackupTooOld
@@ -34,7 +34,7 @@ groups:
         annotations:
           summary: The newest good backup is older than 36 hours.
           description: >-
-            EtcdCluster {{ $labels.namespace }}/{{ $labels.cluster }}: the newest good backup is {{ $value |
+            Cluster {{ $labels.namespace }}/{{ $labels.cluster }}: the newest good backup is {{ $value |
             humanizeDuration }} old.
           runbook_url: docs/operations/alerts/backups.md#taffrailbackuptooold
       - alert: TaffrailBackupNotVerified
@@ -53,7 +53,7 @@ groups:
         annotations:
           summary: No backup has been verified for two weeks.
           description: >-
-            EtcdCluster {{ $labels.namespace }}/{{ $labels.cluster }}: backups are made, but none was verified by
+            Cluster {{ $labels.namespace }}/{{ $labels.cluster }}: backups are made, but none was verified by
             restoring it within the last two weeks.
           runbook_url: docs/operations/alerts/backups.md#taffrailbackupnotverified
       - alert: TaffrailBackupShrunk
@@ -65,7 +65,7 @@ groups:
         annotations:
           summary: The newest backup is less than half as large as before.
           description: >-
-            EtcdCluster {{ $labels.namespace }}/{{ $labels.cluster }}: the newest backup has {{ $value |
+            Cluster {{ $labels.namespace }}/{{ $labels.cluster }}: the newest backup has {{ $value |
             humanize1024 }}B, less than half of the largest backup of the last two days. Check whether keys were
             deleted by mistake.
           runbook_url: docs/operations/alerts/backups.md#taffrailbackupshrunk
@@ -76,7 +76,7 @@ groups:
         annotations:
           summary: Changes between the backups are not stored.
           description: >-
-            EtcdCluster {{ $labels.namespace }}/{{ $labels.cluster }}: the last changes were not stored for more than a
+            Cluster {{ $labels.namespace }}/{{ $labels.cluster }}: the last changes were not stored for more than a
             minute. If the cluster is lost now, they are lost with it. See the condition ChangesRecorded of the
             EtcdBackupSchedule.
           runbook_url: docs/operations/alerts/backups.md#taffrailchangesnotstored
@@ -112,3 +112,22 @@ groups:
             EtcdCluster {{ $labels.namespace }}/{{ $labels.cluster }} has been restoring for an hour. status.doing
             shows what it is doing or waiting for.
           runbook_url: docs/operations/alerts/backups.md#taffrailrestorestuck
+      - alert: TaffrailExternalEtcdNotReady
+        expr: max by (namespace, cluster) (taffrail_external_etcd_ready) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: An external etcd cannot be backed up.
+          description: >-
+            `kubectl -n {{ $labels.namespace }} describe {{ $labels.cluster }}` shows why no backups are taken.
+          runbook_url: docs/operations/alerts/backups.md#taffrailexternaletcdnotready
+      - alert: TaffrailExternalEtcdCertificateExpiring
+        expr: min by (namespace, cluster) (taffrail_external_etcd_certificate_expiry_seconds) - time() < 30 * 24 * 60 * 60
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The client certificate for an external etcd expires within 30 days.
+          description: >-
+            Backups of {{ $labels.namespace }}/{{ $labels.cluster }} stop when it expires. The operator cannot renew
+            it: put a new one into the Secret of spec.clientSecretRef.
+          runbook_url: docs/operations/alerts/backups.md#taffrailexternaletcdcertificateexpiring

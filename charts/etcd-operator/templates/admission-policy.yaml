@@ -14,7 +14,7 @@ spec:
       - apiGroups: [etcd.taffrail.dev]
         apiVersions: ["*"]
         operations: [CREATE, UPDATE]
-        resources: [etcdclusters, etcdbackups, etcdbackupschedules]
+        resources: [etcdclusters, etcdbackups, etcdbackupschedules, externaletcds]
     {{- with .Values.watchNamespaces }}
     namespaceSelector:
       matchExpressions:

@@ -104,7 +104,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [etcd.taffrail.dev]
-    resources: [etcdclusters, etcdclusters/scale, etcdbackups, etcdbackupschedules, etcdrollbacks, etcddefragmentations, etcdusers, etcdroles]
+    resources: [etcdclusters, etcdclusters/scale, etcdbackups, etcdbackupschedules, etcdrollbacks, etcddefragmentations, etcdusers, etcdroles, externaletcds]
     verbs: [create, update, patch, delete, deletecollection]
   # Users annotate an EtcdMember to replace the member.
   - apiGroups: [etcd.taffrail.dev]

@@ -82,3 +82,19 @@ tests:
     promql_expr_test:
       - { expr: &TaffrailRestoreStuck 'count by (cluster) (ALERTS{alertname="TaffrailRestoreStuck", alertstate="firing"})', eval_time: 50m, exp_samples: [] }
       - { expr: *TaffrailRestoreStuck, eval_time: 65m, exp_samples: [{ labels: '{cluster="sick"}', value: 1 }] }
+  - name: TaffrailExternalEtcdNotReady
+    interval: 1m
+    input_series:
+      - { series: 'taffrail_external_etcd_ready{namespace="ns",cluster="sick"}', values: '0x100' }
+      - { series: 'taffrail_external_etcd_ready{namespace="ns",cluster="well"}', values: '1x100' }
+    promql_expr_test:
+      - { expr: &TaffrailExternalEtcdNotReady 'count by (cluster) (ALERTS{alertname="TaffrailExternalEtcdNotReady", alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - { expr: *TaffrailExternalEtcdNotReady, eval_time: 10m, exp_samples: [{ labels: '{cluster="sick"}', value: 1 }] }
+  - name: TaffrailExternalEtcdCertificateExpiring
+    interval: 1m
+    input_series:
+      - { series: 'taffrail_external_etcd_certificate_expiry_seconds{namespace="ns",cluster="sick"}', values: '2505600x100' }
+      - { series: 'taffrail_external_etcd_certificate_expiry_seconds{namespace="ns",cluster="well"}', values: '2678400x100' }
+    promql_expr_test:
+      - { expr: &TaffrailExternalEtcdCertificateExpiring 'count by (cluster) (ALERTS{alertname="TaffrailExternalEtcdCertificateExpiring", alertstate="firing"})', eval_time: 30m, exp_samples: [] }
+      - { expr: *TaffrailExternalEtcdCertificateExpiring, eval_time: 70m, exp_samples: [{ labels: '{cluster="sick"}', value: 1 }] }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use taffrail_crds::{
     EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdRollback, EtcdUser,
+    ExternalEtcd,
 };
 use taffrail_e2e_docs::{Manifest, manifests, user_pages};
 
@@ -23,6 +24,7 @@ fn read(value: &Value) -> Result<(), String> {
         Some("EtcdBackupSchedule") => one::<EtcdBackupSchedule>(value),
         Some("EtcdDefragmentation") => one::<EtcdDefragmentation>(value),
         Some("EtcdRollback") => one::<EtcdRollback>(value),
+        Some("ExternalEtcd") => one::<ExternalEtcd>(value),
         Some("EtcdUser") => one::<EtcdUser>(value),
         Some("EtcdRole") => one::<EtcdRole>(value),
         // Other kinds are checked by the API server.

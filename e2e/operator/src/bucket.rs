@@ -24,11 +24,27 @@ pub struct Bucket {
 impl Bucket {
     /// Starts a server with an empty bucket, and creates a Secret `keys` with its credentials in the namespace.
     pub async fn start(namespace: &Namespace) -> Self {
+        let program = std::env::var("TAFFRAIL_S3_SERVER").unwrap_or_else(|_| PROGRAM.into());
+        Self::served_by(namespace, &program, |host, port| format!("-H {host} -p {port}")).await
+    }
+
+    /// Like [`Self::start`], with rclone's S3 server, which checks signatures and stores files in `dir`.
+    pub async fn start_rclone(namespace: &Namespace, dir: &Path) -> Self {
+        let args = |host: IpAddr, port: &str| {
+            format!(
+                "serve s3 --config /dev/null --addr {host}:{port} --auth-key test,secret {}",
+                dir.display()
+            )
+        };
+        Self::served_by(namespace, "rclone", args).await
+    }
+
+    async fn served_by(namespace: &Namespace, program: &str, args: impl Fn(IpAddr, &str) -> String) -> Self {
         let host = namespace.kubernetes.address_of_this_machine().await;
         let unused = TcpListener::bind((host, 0)).and_then(|listener| listener.local_addr());
         let port = unused.expect("a port is free").port().to_string();
-        let mut command = Command::new(std::env::var("TAFFRAIL_S3_SERVER").unwrap_or_else(|_| PROGRAM.into()));
-        command.args(["-H", &host.to_string(), "-p", &port]).kill_on_drop(true);
+        let mut command = Command::new(program);
+        command.args(args(host, &port).split_whitespace()).kill_on_drop(true);
         command.stdout(Stdio::null()).stderr(Stdio::null());
         let bucket = Self {
             server: command.spawn().expect("e2e/operator/run has installed the S3 server"),
@@ -36,7 +52,12 @@ impl Bucket {
             endpoint: format!("http://{host}:{port}"),
         };
         let url = format!("{}/{BUCKET}", bucket.endpoint);
-        wait::until("the S3 server answers", async || curl(&["-X", "PUT", &url]).await.ok()).await;
+        wait::until("the S3 server answers", async || {
+            curl(&["-X", "PUT", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", &url])
+                .await
+                .ok()
+        })
+        .await;
         bucket.create_secret(namespace).await;
         bucket
     }

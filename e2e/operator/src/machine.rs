@@ -45,6 +45,11 @@ impl Machine {
         expect_success(run(&self.program, &["start", node], None).await);
     }
 
+    /// Kills a program such as `apiserver`. [`Self::start_node`] starts it again.
+    pub async fn kill(&self, component: &str) {
+        expect_success(run(&self.program, &["stop", component, "KILL"], None).await);
+    }
+
     /// Runs a command on a node. Its arguments are separated by white space.
     pub async fn run_on_node(&self, node: &str, command: &str, input: Option<&str>) {
         let args: Vec<&str> = ["on", node].into_iter().chain(command.split_whitespace()).collect();

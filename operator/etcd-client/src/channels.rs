@@ -143,10 +143,14 @@ fn dial(tls: Option<&ClientTls>, at: &Endpoint) -> Result<Dial, tonic::transport
 }
 
 fn config(tls: &ClientTls, at: &Endpoint) -> ClientTlsConfig {
-    ClientTlsConfig::new()
+    let config = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(&tls.authorities))
-        .identity(Identity::from_pem(&tls.certificate, &tls.key))
-        .domain_name(at.server_name.clone())
+        .domain_name(at.server_name.clone());
+    if tls.is_anonymous() {
+        config
+    } else {
+        config.identity(Identity::from_pem(&tls.certificate, &tls.key))
+    }
 }
 
 #[cfg(test)]

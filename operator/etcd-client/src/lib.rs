@@ -93,6 +93,13 @@ pub struct ClientTls {
     pub key: String,
 }
 
+impl ClientTls {
+    /// Returns whether only the server has a certificate.
+    pub fn is_anonymous(&self) -> bool {
+        self.certificate.is_empty() && self.key.is_empty()
+    }
+}
+
 /// The status that one member reports. Reading it needs no quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MemberFacts {

@@ -1,6 +1,6 @@
 //! Chooses the members that a snapshot can be taken from.
 
-use taffrail_crds::{ConditionType, EtcdCluster, MemberSummary};
+use taffrail_crds::{ConditionType, EtcdCluster, ExternalEtcd, ExternalMember};
 
 use crate::names::ObjectNames;
 use crate::problem::Problem;
@@ -34,8 +34,8 @@ fn healthy(cluster: &EtcdCluster, names: &ObjectNames) -> Vec<MemberAddress> {
     let mut healthy: Vec<_> = members
         .filter(|member| member.healthy && member.role.is_some())
         .collect();
-    healthy.sort_by_key(|member| rank(member));
-    let address = |member: &MemberSummary| MemberAddress {
+    healthy.sort_by_key(|member| rank(member.role.as_deref()));
+    let address = |member: &taffrail_crds::MemberSummary| MemberAddress {
         name: member.name.clone(),
         url: member.endpoint.clone().unwrap_or_default(),
         server_name: names.member_host(&member.name),
@@ -43,8 +43,35 @@ fn healthy(cluster: &EtcdCluster, names: &ObjectNames) -> Vec<MemberAddress> {
     healthy.into_iter().map(address).collect()
 }
 
-fn rank(member: &MemberSummary) -> u8 {
-    match member.role.as_deref() {
+/// Like [`members`], for an ExternalEtcd.
+pub fn external_members(external: Option<&ExternalEtcd>, name: &str) -> Result<Vec<MemberAddress>, Problem> {
+    let Some(external) = external else {
+        return Err(Problem::new(
+            "ClusterMissing",
+            format!("the ExternalEtcd {name} does not exist in this namespace"),
+        ));
+    };
+    let status = external.status.clone().unwrap_or_default();
+    let ready = status.conditions.iter().find(|condition| {
+        condition.type_ == ConditionType::Ready.name() && status.observed_generation == external.metadata.generation
+    });
+    if ready.is_none_or(|ready| ready.status != "True") {
+        let why = ready.map_or("its endpoints have not been checked yet", |ready| &ready.message);
+        return Err(Problem::new(
+            "ClusterUnavailable",
+            format!("the ExternalEtcd {name} is not ready: {why}"),
+        ));
+    }
+    let mut usable: Vec<&ExternalMember> = status.members.iter().filter(|member| member.error.is_none()).collect();
+    usable.sort_by_key(|member| rank(member.role.as_deref()));
+    Ok(usable
+        .iter()
+        .map(|member| MemberAddress::of_url(&member.endpoint))
+        .collect())
+}
+
+fn rank(role: Option<&str>) -> u8 {
+    match role {
         Some("follower") => 0,
         Some("learner") => 1,
         _ => 2,

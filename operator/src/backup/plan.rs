@@ -5,9 +5,9 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
-use taffrail_crds::{Artifact, BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster};
+use taffrail_crds::{Artifact, BackupPhase, EtcdBackup, EtcdBackupStatus};
 
-use super::members::members;
+use super::members::{external_members, members};
 use crate::kube::conditions::{COMPLETE, VERIFIED, set, stamp};
 use crate::kube::pods::ended_at;
 use crate::names::ObjectNames;
@@ -16,6 +16,7 @@ use crate::state::context::OperatorSettings;
 use crate::work::backup::{Inputs, stored_as};
 use crate::work::job::JobKind;
 use crate::work::job_result::{JobResults, JobState};
+use crate::work::source::BackupSource;
 use taffrail_worker::request::Outcome;
 
 /// Jobs that end without a known result before the backup fails.
@@ -29,7 +30,9 @@ const COMPLETION_MAX: SignedDuration = SignedDuration::from_secs(60);
 #[derive(Clone)]
 pub struct BackupState {
     pub backup: EtcdBackup,
-    pub cluster: Option<EtcdCluster>,
+    pub cluster: Option<BackupSource>,
+    /// URL of the schedule's recorder, for an ExternalEtcd.
+    pub recorder: Option<String>,
     pub names: ObjectNames,
     pub now: Timestamp,
     pub results: JobResults,
@@ -94,7 +97,7 @@ impl BackupStatusBuilder<'_> {
         Inputs {
             backup: &self.state.backup,
             cluster: self.state.cluster.as_ref(),
-            names: &self.state.names,
+            recorder: self.state.recorder.as_deref(),
             settings: self.settings,
         }
     }
@@ -131,8 +134,16 @@ impl BackupStatusBuilder<'_> {
     }
 
     fn begin(mut self, round: u32) -> BackupPlan {
-        let name = &self.state.backup.spec.cluster_ref.name;
-        let found = members(self.state.cluster.as_ref(), name, &self.state.names);
+        let (reference, source) = (&self.state.backup.spec.cluster_ref, self.state.cluster.as_ref());
+        let found = if reference.is_external() {
+            external_members(source.and_then(BackupSource::external), &reference.name)
+        } else {
+            members(
+                source.and_then(BackupSource::managed),
+                &reference.name,
+                &self.state.names,
+            )
+        };
         let job = match stored_as(&self.state.backup) {
             Some(key) => self
                 .check_prerequisites(Ok(key))

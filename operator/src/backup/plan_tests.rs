@@ -31,7 +31,8 @@ fn state(spec: Value, status: Value) -> BackupState {
     cluster.status = serde_json::from_value(json!({"conditions": [available], "members": members})).unwrap();
     BackupState {
         names: ObjectNames::of(&cluster, "cluster.local"),
-        cluster: Some(cluster),
+        cluster: Some(crate::work::source::BackupSource::Managed(cluster.into())),
+        recorder: None,
         backup: backup(spec, status),
         now: "2026-11-22T04:16:00Z".parse().unwrap(),
         results: JobResults::default(),

@@ -3,21 +3,24 @@
 use std::sync::Arc;
 
 use kube::ResourceExt;
-use kube::api::{Api, Patch, PatchParams};
+use kube::api::Api;
 use kube::runtime::controller::Action;
 use serde_json::json;
-use taffrail_crds::{BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster, STORED_AS};
+use taffrail_crds::{BackupPhase, EtcdBackup, EtcdBackupSchedule, EtcdBackupStatus, STORED_AS};
 
-use super::plan::{BackupPlan, BackupState, BackupStep, next_work, plan};
+use super::plan::{BackupPlan, BackupState, BackupStep, WAITING, next_work, plan};
 use crate::cluster::status::backups;
 use crate::error::Error;
-use crate::kube::objects::{read, run_steps, write_status};
+use crate::kube::objects::{merge, read, run_steps, write_status};
 use crate::names::{ClusterKey, ObjectNames};
 use crate::state::context::Context;
-use crate::work::backup::{Inputs, stored_as};
-use crate::work::job::JobApi;
+use crate::work::backup::{Inputs, schedule, stored_as};
+use crate::work::job::{JobApi, JobKind};
 use crate::work::job_result::JobResults;
 use crate::work::needs;
+use crate::work::recorder::newest_recorder;
+use crate::work::result::status_url;
+use crate::work::source::BackupSource;
 
 /// Maximum steps per reconcile. Then other backups get their turn.
 const STEPS_MAX: usize = 8;
@@ -32,6 +35,9 @@ async fn run_step(context: &Context, backup: &EtcdBackup) -> Result<Option<Actio
     let Some(state) = observe(context, backup).await? else {
         return Ok(Some(Action::await_change()));
     };
+    if state.cluster.as_ref().is_some_and(|source| source.is_foreign(context)) {
+        return Ok(Some(Action::requeue(WAITING)));
+    }
     let BackupPlan { status, step } = plan(&state, &context.settings);
     write(context, &state, &status).await?;
     let again = match apply_step(context, &state, &step).await {
@@ -44,7 +50,7 @@ async fn run_step(context: &Context, backup: &EtcdBackup) -> Result<Option<Actio
     context.outlets.refusals.forget(&key(&state.backup));
     if again.is_some() {
         let namespace = state.backup.namespace().unwrap_or_default();
-        backups::refresh(context, &namespace, &state.backup.spec.cluster_ref.name).await?;
+        backups::refresh(context, &namespace, state.backup.spec.cluster_ref.cluster_name()).await?;
         annotate(context, &state.backup, &status).await?;
     }
     Ok(again)
@@ -65,9 +71,7 @@ async fn observe(context: &Context, backup: &EtcdBackup) -> Result<Option<Backup
         return Ok(None);
     };
     let name = backup.spec.cluster_ref.name.clone();
-    let clusters = Api::<EtcdCluster>::namespaced(context.client.clone(), &namespace);
-    let cluster = clusters.get_opt(&name).await?;
-    let cluster = cluster.map(|cluster| context.settings.with_defaults(cluster));
+    let cluster = BackupSource::read(context, &namespace, &backup.spec.cluster_ref).await?;
     let names = ObjectNames {
         cluster: name,
         namespace: namespace.clone(),
@@ -78,6 +82,7 @@ async fn observe(context: &Context, backup: &EtcdBackup) -> Result<Option<Backup
         refused: context.outlets.refusals.of(&key(&backup)),
         now: context.now(),
         missing: None,
+        recorder: recorder(context, &namespace, &backup).await?,
         backup,
         cluster,
         names,
@@ -87,6 +92,19 @@ async fn observe(context: &Context, backup: &EtcdBackup) -> Result<Option<Backup
     Ok(Some(state))
 }
 
+/// Returns the URL of the recorder that can tell which history a snapshot of an ExternalEtcd belongs to.
+async fn recorder(context: &Context, namespace: &str, backup: &EtcdBackup) -> Result<Option<String>, Error> {
+    let is_needed = backup.spec.cluster_ref.is_external() && next_work(backup) == Some(JobKind::Take);
+    let Some(name) = schedule(backup).filter(|_| is_needed) else {
+        return Ok(None);
+    };
+    let Some(schedule) = read::<EtcdBackupSchedule>(&context.client, namespace, name).await? else {
+        return Ok(None);
+    };
+    let of_schedule = JobResults::of(&context.client, namespace, &schedule.uid().unwrap_or_default()).await?;
+    Ok(newest_recorder(&of_schedule.pods).and_then(status_url))
+}
+
 async fn missing(context: &Context, state: &BackupState) -> Result<Option<crate::problem::Problem>, Error> {
     let Some(work) = next_work(&state.backup) else {
         return Ok(None);
@@ -94,7 +112,7 @@ async fn missing(context: &Context, state: &BackupState) -> Result<Option<crate:
     let inputs = Inputs {
         backup: &state.backup,
         cluster: state.cluster.as_ref(),
-        names: &state.names,
+        recorder: None,
         settings: &context.settings,
     };
     Ok(needs::missing(&context.client, &state.names.namespace, &inputs.needs(work)).await?)
@@ -132,8 +150,7 @@ async fn annotate(context: &Context, backup: &EtcdBackup, status: &EtcdBackupSta
     let patch =
         json!({"metadata": {"uid": backup.uid(), "annotations": {STORED_AS: format!("{name}/{}", artifact.key)}}});
     let api: Api<EtcdBackup> = Api::namespaced(context.client.clone(), &backup.namespace().unwrap_or_default());
-    api.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await?;
-    Ok(())
+    merge(&api, &name, patch).await
 }
 
 /// Records an event for a new phase. Called only after a successful update, so that each phase gets one event.
@@ -142,7 +159,7 @@ async fn record_event(context: &Context, backup: &EtcdBackup, before: BackupPhas
         return;
     }
     let note = status.message.clone().unwrap_or_default();
-    let (events, cluster) = (&context.outlets.events, backup.spec.cluster_ref.name.as_str());
+    let (events, cluster) = (&context.outlets.events, &backup.spec.cluster_ref.qualified_name());
     let failed = |reason: &str| {
         let namespace = backup.namespace().unwrap_or_default();
         context.outlets.metrics.backup_failed(&namespace, cluster, reason);

@@ -4,9 +4,9 @@ mod pods;
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::api::{Api, Patch, PatchParams};
+use kube::api::Api;
 use kube::{Resource, ResourceExt};
-use serde::de::DeserializeOwned;
+
 use serde_json::{Value, json};
 use taffrail_crds::{
     ACCEPT_DATA_LOSS, CLUSTER, CLUSTER_UID, EtcdCluster, EtcdClusterStatus, EtcdMember, GENERATION, KEPT, KEPT_SINCE,
@@ -19,7 +19,7 @@ use super::plan::Step;
 use super::safety::Approved;
 use super::{resources, rollback, status};
 use crate::error::Error;
-use crate::kube::objects::{Managed, create, create_owned, delete};
+use crate::kube::objects::{Managed, create, create_owned, delete, merge};
 use crate::kube::owner::{is_owned_by, owner};
 use crate::state::context::Context;
 use crate::work::adopter::{Adopter, adopter};
@@ -447,12 +447,4 @@ impl StepExecutor<'_> {
             .await
             .map(drop)
     }
-}
-
-async fn merge<K>(api: &Api<K>, name: &str, patch: Value) -> Result<(), Error>
-where
-    K: Clone + DeserializeOwned + std::fmt::Debug,
-{
-    api.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await?;
-    Ok(())
 }

@@ -57,7 +57,7 @@ pub async fn claim(context: &Context, mut cluster: EtcdCluster) -> Result<Option
 }
 
 /// Returns what the operator in `own` must write, if anything.
-fn next(before: Option<&ManagingOperator>, own: &str, now: Timestamp) -> Option<ManagingOperator> {
+pub fn next(before: Option<&ManagingOperator>, own: &str, now: Timestamp) -> Option<ManagingOperator> {
     let claimed = ManagingOperator {
         namespace: own.to_owned(),
         ..ManagingOperator::default()

@@ -9,7 +9,7 @@ use kube::core::NamespaceResourceScope;
 use serde::de::DeserializeOwned;
 use taffrail_crds::{
     EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdRollback, EtcdUser,
-    KINDS, yaml_of,
+    ExternalEtcd, KINDS, yaml_of,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -30,6 +30,7 @@ pub async fn wait(client: &Client, namespaces: &[Option<String>]) {
         listed::<EtcdDefragmentation>(&scoped(client, namespace.as_deref())).await;
         listed::<EtcdRollback>(&scoped(client, namespace.as_deref())).await;
         listed::<EtcdUser>(&scoped(client, namespace.as_deref())).await;
+        listed::<ExternalEtcd>(&scoped(client, namespace.as_deref())).await;
         listed::<EtcdRole>(&scoped(client, namespace.as_deref())).await;
     }
 }

@@ -93,6 +93,12 @@ where
     }
 }
 
+/// Applies a merge patch.
+pub async fn merge<K: Clone + DeserializeOwned + Debug>(api: &Api<K>, name: &str, patch: Value) -> Result<(), Error> {
+    api.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await?;
+    Ok(())
+}
+
 /// Annotation: hash of the object as it was applied.
 const APPLIED_HASH: &str = "etcd.taffrail.dev/applied-hash";
 

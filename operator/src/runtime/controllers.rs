@@ -25,8 +25,8 @@ use super::health::Readiness;
 use super::object_controller::{Guarded, Scope};
 use super::own_clusters::OwnClusters;
 use super::watches::{
-    all, cluster_of, cluster_of_rollback, hash_without_progress, labelled, managed, of_changed_cluster, of_role,
-    of_secret, owner, owner_or_cluster, schedule_of, using_secret,
+    all, cluster_of, cluster_of_rollback, external_of, hash_without_progress, labelled, managed, of_changed_cluster,
+    of_external, of_role, of_secret, owner, owner_or_cluster, schedule_of, using_secret,
 };
 use crate::access::{self, AccessObject};
 use crate::args::Run;
@@ -36,7 +36,7 @@ use crate::kube::objects::Managed;
 use crate::names::{ClusterKey, key_of};
 use crate::state::context::Context;
 use crate::state::poller::Poller;
-use crate::{backup, cluster, defragmentation, schedule};
+use crate::{backup, cluster, defragmentation, external, schedule};
 
 /// Capacity of the queue of changed clusters, per namespace. If it is full, the poller reports the cluster again later.
 const CHANGED_MAX: usize = 256;
@@ -134,21 +134,33 @@ fn run_schedules(
     own: &OwnClusters,
     gone: &mpsc::Sender<ClusterKey>,
 ) -> Store<Guarded<EtcdBackupSchedule>> {
-    let cluster_name: fn(&EtcdBackupSchedule) -> &str = |one| &one.spec.template.cluster_ref.name;
+    let cluster_name: fn(&EtcdBackupSchedule) -> &str = |one| one.spec.template.cluster_ref.cluster_name();
     let schedules = scope.filtered_controller(report_deleted(gone, cluster_name), hash_without_progress);
     let store = schedules.store.clone();
     let schedules = schedules
         .watches(managed(), owner::<_, Job>)
         .watches(labelled(SCHEDULE), schedule_of)
+        .watches(all(), of_external(store.clone()))
         .watches(all(), of_changed_cluster(store.clone(), cluster_name));
     running.spawn(schedules.run(own.only(cluster_name, schedule::reconcile)));
     store
 }
 
 fn run_others(scope: &Scope, running: &mut JoinSet<()>, own: &OwnClusters, gone: &mpsc::Sender<ClusterKey>) {
-    let deleted = report_deleted(gone, |backup: &EtcdBackup| &backup.spec.cluster_ref.name);
+    let deleted = report_deleted(gone, |backup: &EtcdBackup| backup.spec.cluster_ref.cluster_name());
     let backups = scope.controller(deleted).watches(managed(), owner::<_, Job>);
-    running.spawn(backups.run(own.only(|one: &EtcdBackup| &one.spec.cluster_ref.name, backup::reconcile)));
+    running.spawn(backups.run(own.only(
+        |one: &EtcdBackup| one.spec.cluster_ref.cluster_name(),
+        backup::reconcile,
+    )));
+
+    let outlets = scope.context.outlets.clone();
+    let externals = scope.controller(move |event| {
+        if let watcher::Event::Delete(deleted) = event {
+            outlets.forget(&external::metrics_key(deleted));
+        }
+    });
+    running.spawn(externals.watches(all(), external_of).run(external::reconcile));
 
     let defragmentations = scope.controller(|_| {});
     running.spawn(defragmentations.run(own.only(

@@ -11,8 +11,8 @@ use kube::runtime::watcher;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 use taffrail_crds::{
-    CLUSTER, ConditionType, EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdRole, EtcdRollback, EtcdUser, MANAGED_BY,
-    MANAGER, SCHEDULE,
+    CLUSTER, ConditionType, EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdRole, EtcdRollback, EtcdUser,
+    ExternalEtcd, MANAGED_BY, MANAGER, SCHEDULE, SourceRef,
 };
 
 use super::object_controller::Guarded;
@@ -70,6 +70,7 @@ pub fn hash_without_progress(schedule: &Guarded<EtcdBackupSchedule>) -> Option<u
     let mut schedule = schedule.0.as_ref().ok()?.clone();
     schedule.metadata.resource_version = None;
     schedule.status.as_mut()?.changes = None;
+    schedule.status.as_mut()?.recoverable = None;
     let mut hasher = DefaultHasher::new();
     hasher.write(&serde_json::to_vec(&schedule).ok()?);
     Some(hasher.finish())
@@ -84,6 +85,25 @@ pub fn cluster_of<K: AccessObject>(object: &Guarded<K>) -> Option<ObjectRef<Guar
 pub fn cluster_of_rollback(request: &Guarded<EtcdRollback>) -> Option<ObjectRef<Guarded<EtcdCluster>>> {
     let request = request.0.as_ref().ok()?;
     Some(ObjectRef::new(&request.spec.cluster_ref.name).within(&request.namespace()?))
+}
+
+pub fn external_of(backup: &Guarded<EtcdBackup>) -> Option<ObjectRef<Guarded<ExternalEtcd>>> {
+    let source = &backup.0.as_ref().ok()?.spec.cluster_ref;
+    source
+        .is_external()
+        .then_some(ObjectRef::new(&source.name).within(&backup.namespace()?))
+}
+
+/// Finds the schedules of an ExternalEtcd.
+pub fn of_external(
+    schedules: Store<Guarded<EtcdBackupSchedule>>,
+) -> impl Fn(&PartialObjectMeta<ExternalEtcd>) -> Vec<ObjectRef<Guarded<EtcdBackupSchedule>>> {
+    move |external| {
+        let source = SourceRef::external(&external.name_any());
+        references(&schedules, |schedule| {
+            schedule.namespace() == external.namespace() && schedule.spec.template.cluster_ref == source
+        })
+    }
 }
 
 fn references<K: Managed>(store: &Store<Guarded<K>>, so: impl Fn(&K) -> bool) -> Vec<ObjectRef<Guarded<K>>> {

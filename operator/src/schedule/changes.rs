@@ -11,10 +11,11 @@ use super::plan::{ScheduleStatusBuilder, ScheduleStep};
 use crate::kube::conditions::{CHANGES_RECORDED, unset};
 use crate::kube::objects::has_hash_of;
 use crate::kube::owner::is_owned_by;
-use crate::kube::pods;
+
 use crate::state::context::Context;
-use crate::work::recorder::{Recorder, is_recorder, recorder_name};
+use crate::work::recorder::{Recorder, newest_recorder, recorder_name};
 use crate::work::result::read_status;
+use taffrail_worker::request::RecorderStatus;
 
 /// Changes may be stored this much later than they were made. The same limit is in the alert TaffrailChangesNotStored.
 const LAG_MAX: SignedDuration = SignedDuration::from_secs(60);
@@ -26,7 +27,7 @@ const UPDATE_INTERVAL: SignedDuration = SignedDuration::from_secs(60);
 pub struct ObservedRecorder {
     pub deployment: Option<Deployment>,
     /// What its pod reports, or why it does not.
-    pub stored: Option<Result<RecordedChanges, String>>,
+    pub stored: Option<Result<RecorderStatus, String>>,
 }
 
 /// `of_schedule`: all pods of the schedule.
@@ -44,10 +45,7 @@ pub async fn observe(
         false => None,
     };
     let deployment = found.filter(|found| is_owned_by(&found.metadata, schedule.uid().as_deref()));
-    let pods = of_schedule
-        .iter()
-        .filter(|pod| is_recorder(pod.labels()) && !pods::is_terminating(pod));
-    let pod = pods.max_by_key(|pod| pod.creation_timestamp());
+    let pod = newest_recorder(of_schedule);
     context.outlets.recorders.note(schedule, deployment.as_ref().and(pod));
     let stored = match (&deployment, pod) {
         (None, _) => None,
@@ -71,7 +69,7 @@ impl ScheduleStatusBuilder<'_> {
             }
             return found.map(stop);
         };
-        let Some(cluster) = state.cluster.as_ref().filter(|cluster| cluster.spec.replicas > 0) else {
+        let Some(cluster) = state.cluster.as_ref().filter(|source| !source.is_hibernated()) else {
             self.set(
                 CHANGES_RECORDED,
                 false,
@@ -113,7 +111,7 @@ impl ScheduleStatusBuilder<'_> {
     fn report(&mut self) {
         let before = self.status.changes.clone().unwrap_or_default();
         let changes = match self.state.recorder.stored.clone() {
-            Some(Ok(changes)) => changes,
+            Some(Ok(page)) => page.changes,
             other => RecordedChanges {
                 error: other.and_then(Result::err),
                 ..before.clone()

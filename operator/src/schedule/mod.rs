@@ -10,6 +10,7 @@ mod history;
 mod plan;
 pub mod poll;
 mod reconcile;
+mod recoverable;
 mod resources;
 mod retain;
 

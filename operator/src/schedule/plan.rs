@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
-use taffrail_crds::{ConcurrencyPolicy, EtcdBackup, EtcdBackupSchedule, EtcdBackupScheduleStatus, EtcdCluster};
+use taffrail_crds::{ConcurrencyPolicy, EtcdBackup, EtcdBackupSchedule, EtcdBackupScheduleStatus};
 
 use super::changes::ObservedRecorder;
 use super::history::{BackupHistory, verified_at};
@@ -16,8 +16,8 @@ use crate::kube::conditions::{CHANGES_RECORDED, SCHEDULED, SHARED, set, stamp, u
 use crate::problem::Problem;
 use crate::state::context::OperatorSettings;
 use crate::state::neighbours::RestoreSources;
-use crate::work::backup::changes_folder;
 use crate::work::job_result::JobResults;
+use crate::work::source::BackupSource;
 
 /// Maximum time between two reconciles of a schedule, because the status of old backups may change.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -33,7 +33,7 @@ pub struct ScheduleState {
     pub history: BackupHistory,
     /// Jobs that prune old backups, and their pods.
     pub results: JobResults,
-    pub cluster: Option<EtcdCluster>,
+    pub cluster: Option<BackupSource>,
     /// Backups that clusters of this namespace are being restored from.
     pub restored: RestoreSources,
     /// Other schedules with the same target.
@@ -150,12 +150,7 @@ impl ScheduleStatusBuilder<'_> {
             );
             return self.clean_up(None);
         }
-        if self
-            .state
-            .cluster
-            .as_ref()
-            .is_some_and(|cluster| cluster.spec.replicas == 0)
-        {
+        if self.state.cluster.as_ref().is_some_and(BackupSource::is_hibernated) {
             self.status.next_schedule_time = None;
             self.set(
                 SCHEDULED,
@@ -213,12 +208,13 @@ impl ScheduleStatusBuilder<'_> {
     pub(super) fn lacks_base(&self) -> Option<String> {
         let schedule = &self.state.schedule;
         schedule.spec.record_changes.as_ref()?;
+        // The recorder of an ExternalEtcd takes that backup itself.
         let running = self
             .state
             .cluster
             .as_ref()
-            .filter(|cluster| cluster.spec.replicas > 0)?;
-        let folder = changes_folder(running, &schedule.name_any())?;
+            .filter(|source| source.managed().is_some() && !source.is_hibernated())?;
+        let folder = running.changes_folder(&schedule.name_any())?;
         (!self.state.history.is_base_of(&folder)).then_some(folder)
     }
 
@@ -291,6 +287,7 @@ impl ScheduleStatusBuilder<'_> {
             return self.make(now);
         }
         let prune = self.prune();
+        self.update_recoverable(matches!(prune, Some(ScheduleStep::Prune(_))));
         let step = record
             .or(prune)
             .or_else(|| self.delete_old())

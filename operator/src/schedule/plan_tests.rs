@@ -9,6 +9,7 @@ use super::plan::{SchedulePlan, ScheduleState, ScheduleStep, plan};
 use crate::state::context::OperatorSettings;
 use crate::state::neighbours::RestoreSources;
 use crate::work::job_result::JobResults;
+use crate::work::source::BackupSource;
 use taffrail_worker::request::{REQUEST, Request};
 
 fn schedule(spec: Value, status: Value) -> EtcdBackupSchedule {
@@ -30,7 +31,7 @@ fn state(spec: Value, status: Value, now: &str) -> ScheduleState {
         now: now.parse().unwrap(),
         history: BackupHistory::default(),
         results: JobResults::default(),
-        cluster: Some(crate::testing::cluster()),
+        cluster: Some(BackupSource::Managed(crate::testing::cluster().into())),
         restored: RestoreSources::default(),
         sharing: Vec::new(),
         missing: None,
@@ -339,13 +340,20 @@ fn recording(deployment: Option<Deployment>, stored: Value) -> ScheduleState {
         json!({"lastScheduleTime": "2026-01-01T12:00:00Z", "baseMadeFor": "ns/a/s/changes/c1"}),
         NOON,
     );
-    let cluster = state.cluster.as_mut().unwrap();
+    let cluster = cluster_of(&mut state);
     cluster.status = serde_json::from_value(json!({"clusterId": "c1"})).unwrap();
     state.recorder = ObservedRecorder {
         deployment,
         stored: Some(Ok(serde_json::from_value(stored).unwrap())),
     };
     state
+}
+
+fn cluster_of(state: &mut ScheduleState) -> &mut taffrail_crds::EtcdCluster {
+    let Some(BackupSource::Managed(cluster)) = &mut state.cluster else {
+        panic!("there is no EtcdCluster")
+    };
+    cluster
 }
 
 fn planned_deployment(state: &ScheduleState) -> Deployment {
@@ -384,13 +392,13 @@ fn recorder_is_replaced_if_it_differs_and_stopped_if_it_is_not_needed() {
     // After a lost quorum was recovered, revisions mean other changes.
     let recovered = json!({"clusterId": "c1", "recovery": {"survivor": "a-0", "phase": "Done",
         "started": "2026-01-01T11:00:00Z"}});
-    changed.cluster.as_mut().unwrap().status = serde_json::from_value(recovered).unwrap();
+    cluster_of(&mut changed).status = serde_json::from_value(recovered).unwrap();
     assert!(is_stopped(&changed));
     let mut declined = same.clone();
     declined.schedule.spec.record_changes = None;
     assert!(is_stopped(&declined));
     let mut hibernated = same;
-    hibernated.cluster.as_mut().unwrap().spec.replicas = 0;
+    cluster_of(&mut hibernated).spec.replicas = 0;
     assert!(is_stopped(&hibernated));
 }
 

@@ -8,22 +8,23 @@ use k8s_openapi::api::apps::v1::Deployment;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use kube::runtime::controller::Action;
-use taffrail_crds::{BackupPhase, Encryption, EtcdBackup, EtcdBackupSchedule, EtcdBackupStatus, EtcdCluster, SCHEDULE};
+use taffrail_crds::{BackupPhase, Encryption, EtcdBackup, EtcdBackupSchedule, EtcdBackupStatus, SCHEDULE};
 
 use super::changes;
 use super::history::BackupHistory;
 use super::plan::{SchedulePlan, ScheduleState, ScheduleStep, plan};
+use crate::cluster::ownership::FOREIGN_INTERVAL;
 use crate::cluster::status::backups;
 use crate::error::Error;
 use crate::kube::conditions::{CHANGES_RECORDED, COMPLETE, SCHEDULED, set, stamp};
 use crate::kube::objects::{create, create_owned, delete, read, run_steps, write_status};
-use crate::names::ObjectNames;
 use crate::state::context::Context;
 use crate::state::neighbours::{Reading, location};
 use crate::state::recorders::schedule_key;
 use crate::work::job::JobApi;
 use crate::work::job_result::JobResults;
 use crate::work::needs::{self, Need};
+use crate::work::source::BackupSource;
 
 /// Maximum steps per reconcile. Then other schedules get their turn.
 const STEPS_MAX: usize = 12;
@@ -40,6 +41,9 @@ async fn run_step(context: &Context, schedule: &EtcdBackupSchedule) -> Result<Op
         return Ok(Some(Action::await_change()));
     };
     let mut state = observe(context, schedule, SignedDuration::MAX).await?;
+    if state.cluster.as_ref().is_some_and(|source| source.is_foreign(context)) {
+        return Ok(Some(Action::requeue(FOREIGN_INTERVAL)));
+    }
     let mut planned = plan(&state, &context.settings);
     if planned.step.deletes_backups() {
         // A cluster may be about to be restored from one of them.
@@ -56,17 +60,23 @@ async fn run_step(context: &Context, schedule: &EtcdBackupSchedule) -> Result<Op
         apply_and_report(context, &state, &planned).await?
     };
     if again.is_some() {
-        backups::refresh(context, &namespace, &state.schedule.spec.template.cluster_ref.name).await?;
+        backups::refresh(
+            context,
+            &namespace,
+            state.schedule.spec.template.cluster_ref.cluster_name(),
+        )
+        .await?;
     }
     Ok(again)
 }
 
 /// Updates the metric for the alert TaffrailChangesNotStored.
 fn show_recorded(context: &Context, state: &ScheduleState, planned: &SchedulePlan) {
-    let is_running = state.cluster.as_ref().is_some_and(|cluster| cluster.spec.replicas > 0);
+    let is_running = state.cluster.as_ref().is_some_and(|source| !source.is_hibernated());
     // The status is updated less often than the recorder's answer.
     let now = state.recorder.stored.as_ref().and_then(|stored| stored.as_ref().ok());
     let complete_until = now
+        .map(|page| &page.changes)
         .or(planned.status.changes.as_ref())
         .and_then(changes::complete_until);
     let complete_until = complete_until.or_else(|| Some(state.schedule.creation_timestamp()?.0));
@@ -129,10 +139,8 @@ async fn observe(
     let suffices = |reading: &Reading| asked_at.duration_since(reading.at) <= age_max && reading.has(&schedule);
     let neighbours = context.outlets.neighbours.read(context, &namespace, suffices).await?;
     let results = JobResults::of(client, &namespace, &schedule.uid().unwrap_or_default()).await?;
-    let clusters = Api::<EtcdCluster>::namespaced(client.clone(), &namespace);
-    let cluster = clusters.get_opt(&schedule.spec.template.cluster_ref.name).await?;
-    let cluster = cluster.map(|one| context.settings.with_defaults(one));
-    let needed = needs(context, &schedule, cluster.as_ref());
+    let cluster = BackupSource::read(context, &namespace, &schedule.spec.template.cluster_ref).await?;
+    let needed = needs(&schedule, cluster.as_ref());
     Ok(ScheduleState {
         missing: needs::missing(client, &namespace, &needed).await?,
         recorder: changes::observe(context, &schedule, &results.pods).await?,
@@ -147,7 +155,7 @@ async fn observe(
 }
 
 /// Returns what the pods of this schedule need. Those of its backups are checked with each backup.
-fn needs(context: &Context, schedule: &EtcdBackupSchedule, cluster: Option<&EtcdCluster>) -> Vec<Need> {
+fn needs(schedule: &EtcdBackupSchedule, cluster: Option<&BackupSource>) -> Vec<Need> {
     let spec = &schedule.spec;
     let identity = spec.template.encryption.as_ref().and_then(Encryption::identity_secret);
     match (&spec.record_changes, &spec.retention) {
@@ -155,8 +163,7 @@ fn needs(context: &Context, schedule: &EtcdBackupSchedule, cluster: Option<&Etcd
         (None, Some(_)) => needs::of_target(&spec.template.target, None),
         (Some(_), _) => {
             let of_target = needs::of_target(&spec.template.target, identity);
-            let of_client = cluster
-                .map(|cluster| needs::of_client(cluster, &ObjectNames::of(cluster, &context.settings.cluster_domain)));
+            let of_client = cluster.map(BackupSource::needs);
             of_target.into_iter().chain(of_client.into_iter().flatten()).collect()
         }
     }

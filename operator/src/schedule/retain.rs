@@ -6,18 +6,29 @@ use taffrail_crds::{BackupPhase, EtcdBackup};
 use super::history::{key, phase};
 use super::plan::{ScheduleStatusBuilder, ScheduleStep};
 use crate::kube::conditions::{RETAINED, unset};
+use crate::names::key_of;
+use crate::work::backup::schedule_folder;
 use crate::work::job::JobKind;
 use crate::work::job_result::JobState;
 use crate::work::prune::{AFTER, Pruning};
+use crate::work::source::BackupSource;
 use taffrail_worker::request::Outcome;
 
 impl ScheduleStatusBuilder<'_> {
     /// Plans one prune Job after each successful backup. The Job stays until the next one, as a sign that it is done.
     pub(super) fn prune(&mut self) -> Option<ScheduleStep> {
-        let Some(retention) = &self.state.schedule.spec.retention else {
+        let step = self.prune_or_list();
+        if self.state.schedule.spec.retention.is_none() {
             unset(&mut self.status.conditions, RETAINED);
+        }
+        step
+    }
+
+    fn prune_or_list(&mut self) -> Option<ScheduleStep> {
+        let retention = self.state.schedule.spec.retention.as_ref();
+        if retention.is_none() && self.state.schedule.spec.record_changes.is_none() {
             return None;
-        };
+        }
         if let Some(step) = self.pruned() {
             return Some(step);
         }
@@ -31,6 +42,12 @@ impl ScheduleStatusBuilder<'_> {
         if unfinished || self.has_pruned_after(newest) {
             return self.sweep(newest);
         }
+        if self.is_being_restored_from() {
+            let message =
+                "no backups are deleted while a cluster is being restored or rolled back from this schedule's store";
+            self.set(RETAINED, false, "RestoreInProgress", message);
+            return None;
+        }
         let image = match self.state.missing.clone().map_or(self.settings.operator_image(), Err) {
             Ok(image) => image,
             Err(problem) => {
@@ -41,18 +58,28 @@ impl ScheduleStatusBuilder<'_> {
         let pruning = Pruning {
             schedule: &self.state.schedule,
             retention,
-            cluster_uid: self.state.cluster.as_ref().and_then(ResourceExt::uid)?,
+            cluster_uid: self.state.cluster.as_ref().and_then(BackupSource::owner)?,
             keep: self.keep(),
             unusable: self.unusable(),
             pull_secrets: self
                 .state
                 .cluster
                 .as_ref()
-                .map(|cluster| cluster.spec.pod_template.image_pull_secrets.clone())
+                .map(BackupSource::pull_secrets)
                 .unwrap_or_default(),
             after: newest,
         };
         Some(ScheduleStep::Prune(Box::new(pruning.job(image))))
+    }
+
+    fn is_being_restored_from(&self) -> bool {
+        let (namespace, name) = key_of(&self.state.schedule);
+        let own = schedule_folder(&namespace, &self.state.schedule.spec.template.cluster_ref.name, &name);
+        self.state
+            .restored
+            .folders
+            .iter()
+            .any(|folder| *folder == name || format!("{own}/").starts_with(&format!("{folder}/")))
     }
 
     fn has_pruned_after(&self, backup: &EtcdBackup) -> bool {
@@ -96,8 +123,14 @@ impl ScheduleStatusBuilder<'_> {
                     count,
                     kept,
                     refused,
+                    held,
+                    ..
                 } => {
-                    let note = format!("deleted {count} backups from the store, kept {kept}");
+                    let mut note = format!("deleted {count} backups from the store, kept {kept}");
+                    if held > 0 {
+                        note +=
+                            &format!(", and left {held} alone that another Kubernetes with the same objects may need");
+                    }
                     match refused {
                         0 => self.set(RETAINED, true, "Pruned", &note),
                         _ => {

@@ -14,7 +14,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
-use taffrail_crds::{ConditionType, EtcdCluster};
+use taffrail_crds::{ConditionType, EtcdCluster, ExternalEtcdStatus, is_true};
 
 /// In seconds. A reconcile takes milliseconds, a step that waits for etcd up to some seconds.
 const RECONCILE_BUCKETS: [f64; 10] = [0.005, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 15.0];
@@ -73,6 +73,9 @@ cluster_metrics! {
         Condition "taffrail_operator_cluster_condition" "1 for a condition that is True, otherwise 0";
         Restore "taffrail_operator_cluster_restore"
             "1 for the current phase of the restore that the cluster is bootstrapped from";
+        ExternalReady "taffrail_external_etcd_ready" "1 if backups can be taken from an ExternalEtcd";
+        ExternalCertificateExpiry "taffrail_external_etcd_certificate_expiry_seconds"
+            "Unix time at which the client certificate of an ExternalEtcd expires";
         CertificateExpiry "taffrail_operator_certificate_expiry_seconds" "Unix time at which a certificate expires";
         BackupLastSuccess "taffrail_backup_last_success_timestamp_seconds" "Unix time of the newest good backup";
         BackupLastVerified "taffrail_backup_last_verified_timestamp_seconds"
@@ -209,6 +212,24 @@ impl Metrics {
         let namespace = cluster.namespace().unwrap_or_default();
         self.clusters
             .replace(&namespace, &cluster.name_any(), Members..=CertificateExpiry, series);
+    }
+
+    pub fn set_external(&self, namespace: &str, name: &str, status: &ExternalEtcdStatus) {
+        let is_ready = is_true(&status.conditions, ConditionType::Ready.name());
+        let mut series = Series::from([((ExternalReady, vec![]), is_ready.into())]);
+        let expiry = status
+            .certificates
+            .iter()
+            .filter_map(|certificate| certificate.not_after.parse::<Timestamp>().ok())
+            .min();
+        series.extend(expiry.map(|expiry| ((ExternalCertificateExpiry, vec![]), expiry.as_second())));
+        let backup_ready = (
+            Condition,
+            vec![("condition", ConditionType::BackupReady.name().to_owned())],
+        );
+        series.extend(status.backup.as_ref().map(|backup| (backup_ready, backup.ready.into())));
+        self.clusters
+            .replace(namespace, name, Members..=CertificateExpiry, series);
     }
 
     pub fn set_backups(&self, namespace: &str, cluster: &str, figures: &BackupFigures) {

@@ -76,7 +76,12 @@ impl Neighbours {
             .into_iter()
             .filter_map(|guarded| guarded.0.ok());
         let open = rollbacks.filter(|request| !request.phase().is_final());
-        restored.backups.extend(open.map(|request| request.spec.backup_name));
+        for request in open {
+            match request.spec.schedule_name {
+                Some(schedule) => restored.folders.push(schedule),
+                None => restored.backups.push(request.spec.backup_name),
+            }
+        }
         let reading = Arc::new(Reading {
             schedules_of,
             at: now,
@@ -99,6 +104,8 @@ impl Neighbours {
 pub struct RestoreSources {
     pub backups: Vec<String>,
     pub keys: Vec<String>,
+    /// Names of schedules and paths of folders, from which a pod is about to choose a backup.
+    pub folders: Vec<String>,
 }
 
 /// Returns the backups that clusters are about to be bootstrapped from or rolled back to.
@@ -112,7 +119,13 @@ pub fn restored(clusters: &[EtcdCluster]) -> RestoreSources {
     // The status keeps the choice before the cluster loses its ID.
     let decided = clusters.iter().filter_map(|one| one.status.as_ref()?.restore.as_ref());
     let decided = decided.filter(|restore| restore.phase != RestorePhase::Restored);
+    let choosing = decided
+        .clone()
+        .filter(|restore| restore.phase == RestorePhase::Restoring);
     RestoreSources {
+        folders: choosing
+            .filter_map(|restore| Some(restore.folder.as_ref()?.path.trim_matches('/').to_owned()))
+            .collect(),
         backups: sources
             .iter()
             .filter_map(|source| source.backup_name.clone())

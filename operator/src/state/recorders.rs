@@ -16,7 +16,7 @@ pub type ScheduleKey = (ClusterKey, String);
 pub struct Recorders(Arc<Mutex<BTreeMap<ScheduleKey, Arc<Pod>>>>);
 
 pub fn schedule_key(schedule: &EtcdBackupSchedule) -> ScheduleKey {
-    let cluster = schedule.spec.template.cluster_ref.name.clone();
+    let cluster = schedule.spec.template.cluster_ref.qualified_name();
     ((schedule.namespace().unwrap_or_default(), cluster), schedule.name_any())
 }
 

@@ -4,21 +4,22 @@ use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Container, LocalObjectReference, PodSpec, VolumeMount};
 use kube::ResourceExt;
-use taffrail_crds::{Artifact, EtcdBackup, EtcdCluster, SCHEDULE, STORED_AS};
+use taffrail_crds::{Artifact, DEFAULT_ETCD_VERSION, EtcdBackup, EtcdBackupSpec, SCHEDULE, STORED_AS};
 
 use super::job::{JobKind, JobLimits, job, name, uid8};
 use super::needs;
 use super::pod::{ETCDUTL, STALL_SECONDS, allocator_settings, container, spec, tool, volumes};
+use super::source::BackupSource;
 use crate::kube::pod_spec::{mount, scratch, variable};
-use crate::names::{COMPATIBILITY_VERSION, ObjectNames};
+use crate::names::COMPATIBILITY_VERSION;
 use crate::problem::Problem;
 use crate::state::context::OperatorSettings;
-use taffrail_worker::request::{Check, Fetch, Lookup, MemberAddress, Origin, Request, Take};
+use taffrail_worker::request::{Check, ExternalSource, Fetch, Lookup, MemberAddress, Origin, Request, Take};
 
 /// Size of one part of an upload. A few parts are in memory at a time.
 const PART_BYTES: usize = 8 << 20;
 const SCRATCH: &str = "/scratch";
-const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
+pub const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 const CLIENT_URL: &str = "http://127.0.0.1:2379";
 const PEER_URL: &str = "http://localhost:2380";
 /// The temporary member is only read from and must never reach its quota, so it gets etcd's suggested maximum.
@@ -40,8 +41,9 @@ pub fn requested_at(backup: &EtcdBackup) -> Option<Timestamp> {
 #[derive(Clone, Copy)]
 pub struct Inputs<'a> {
     pub backup: &'a EtcdBackup,
-    pub cluster: Option<&'a EtcdCluster>,
-    pub names: &'a ObjectNames,
+    pub cluster: Option<&'a BackupSource>,
+    /// URL of the schedule's recorder.
+    pub recorder: Option<&'a str>,
     pub settings: &'a OperatorSettings,
 }
 
@@ -51,18 +53,11 @@ impl Inputs<'_> {
     }
 
     fn root(&self) -> Option<String> {
-        needs::root(self.cluster?, self.names)
-    }
-
-    fn client(&self) -> Option<String> {
-        needs::client(self.cluster?, self.names)
+        self.cluster?.root_secret()
     }
 
     fn pull_secrets(&self) -> Vec<LocalObjectReference> {
-        let template = self.cluster.map(|cluster| &cluster.spec.pod_template);
-        template
-            .map(|template| template.image_pull_secrets.clone())
-            .unwrap_or_default()
+        self.cluster.map(BackupSource::pull_secrets).unwrap_or_default()
     }
 
     fn job(&self, work: JobKind, round: u32, pod: PodSpec) -> Job {
@@ -81,7 +76,7 @@ impl Inputs<'_> {
         if work == JobKind::Take && stored_as(self.backup).is_some() {
             return all;
         }
-        let of_client = self.cluster.map(|cluster| needs::of_client(cluster, self.names));
+        let of_client = self.cluster.map(BackupSource::needs);
         let root = self.root();
         // A temporary member does not use TLS, so the client certificate is not needed for verification.
         let is_relevant = |need: &needs::Need| match need {
@@ -95,21 +90,22 @@ impl Inputs<'_> {
     /// The Job that takes a snapshot and stores it. `members` are tried in order.
     pub fn take(&self, image: &str, members: Vec<MemberAddress>, round: u32) -> Job {
         let spec_ = &self.backup.spec;
-        let encryption = spec_.encryption.clone().unwrap_or_default();
+        let external = self
+            .cluster
+            .filter(|source| source.external().is_some())
+            .map(|source| ExternalSource {
+                cluster_id: source.cluster_id().unwrap_or_default().into(),
+                recorder: self.recorder.map(String::from),
+            });
         let request = Request::Take(Box::new(Take {
-            target: spec_.target.clone(),
-            compression: spec_.compression,
-            recipients: encryption.recipients,
-            identity: self.identity().is_some(),
-            members,
-            key: key(self.backup),
-            changes: schedule(self.backup).and_then(|schedule| changes_folder(self.cluster?, schedule)),
-            origin: origin(self.backup, self.cluster),
-            part_bytes: PART_BYTES,
-            stall_seconds: STALL_SECONDS,
+            changes: schedule(self.backup).and_then(|schedule| self.cluster?.changes_folder(schedule)),
+            external,
+            ..take_request(spec_, members, key(self.backup), origin(self.backup, self.cluster))
         }));
-        let (client, root) = (self.client(), self.root());
-        let (all, mounts) = volumes(Some(&spec_.target), self.identity(), client.as_deref(), root.as_deref());
+        let (all, mounts) = self
+            .cluster
+            .map(|source| source.volumes(&spec_.target, self.identity()))
+            .unwrap_or_default();
         let container = tool("take", image, &request, &spec_.pod, mounts);
         self.job(
             JobKind::Take,
@@ -143,7 +139,7 @@ impl Inputs<'_> {
         let (mut all, _) = volumes(Some(&spec_.target), self.identity(), None, root.as_deref());
         all.push(scratch("scratch", spec_.pod.scratch_size.as_deref()));
         let check = self.check(image, artifact, root.as_deref());
-        let own_image = self.cluster.and_then(|cluster| cluster.spec.image.as_deref());
+        let own_image = self.cluster.and_then(BackupSource::image);
         let member_image = self.settings.member_image(own_image)?;
         let mut pod = spec(&spec_.pod, &self.pull_secrets(), vec![check], all);
         pod.init_containers = Some(vec![
@@ -204,13 +200,15 @@ impl Inputs<'_> {
         args: Vec<String>,
         artifact: &Artifact,
     ) -> Container {
-        let version = self
-            .cluster
-            .map_or(&artifact.etcd_version, |cluster| &cluster.spec.version);
+        let managed = self.cluster.and_then(BackupSource::managed);
+        let version = match managed {
+            Some(cluster) => &cluster.spec.version,
+            // Taffrail reads snapshots of more versions than it can imitate.
+            None if self.backup.spec.cluster_ref.is_external() => DEFAULT_ETCD_VERSION,
+            None => &artifact.etcd_version,
+        };
         Container {
-            image_pull_policy: self
-                .cluster
-                .and_then(|one| one.spec.pod_template.image_pull_policy.clone()),
+            image_pull_policy: managed.and_then(|one| one.spec.pod_template.image_pull_policy.clone()),
             env: Some(vec![variable(COMPATIBILITY_VERSION, version), allocator_settings()]),
             resources: self.backup.spec.pod.resources.clone(),
             ..container(name, (image, program), args, vec![scratch_mount()])
@@ -220,11 +218,30 @@ impl Inputs<'_> {
     fn check(&self, image: &str, artifact: &Artifact, root: Option<&str>) -> Container {
         let request = Request::Check(Box::new(Check {
             url: CLIENT_URL.into(),
+            target: Some(self.backup.spec.target.clone()),
             artifact: artifact.clone(),
             patience_seconds: u64::try_from(self.backup.spec.deadline_seconds / 2).unwrap_or(STALL_SECONDS),
         }));
-        let (_, mounts) = volumes(None, None, None, root);
+        let (_, mounts) = volumes(Some(&self.backup.spec.target), None, None, root);
         tool("check", image, &request, &self.backup.spec.pod, mounts)
+    }
+}
+
+/// Returns the request for a backup without later changes.
+pub fn take_request(spec: &EtcdBackupSpec, members: Vec<MemberAddress>, key: String, origin: Origin) -> Take {
+    let encryption = spec.encryption.clone().unwrap_or_default();
+    Take {
+        target: spec.target.clone(),
+        compression: spec.compression,
+        identity: encryption.identity_secret().is_some(),
+        recipients: encryption.recipients,
+        members,
+        key,
+        changes: None,
+        external: None,
+        origin,
+        part_bytes: PART_BYTES,
+        stall_seconds: STALL_SECONDS,
     }
 }
 
@@ -254,32 +271,18 @@ pub fn schedule_folder(namespace: &str, cluster: &str, schedule: &str) -> String
     format!("{namespace}/{cluster}/{schedule}")
 }
 
-/// Returns the folder for the changes that a schedule records, or None before the cluster has started. After a restore or
-/// a quorum recovery, the cluster uses revisions again for other changes. So these go to another folder.
-pub fn changes_folder(cluster: &EtcdCluster, schedule: &str) -> Option<String> {
-    let status = cluster.status.as_ref()?;
-    let cluster_id = status.cluster_id.as_ref()?;
-    let folder = schedule_folder(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), schedule);
-    let recovered = status
-        .recovery
-        .as_ref()
-        .and_then(|recovery| recovery.started.parse::<Timestamp>().ok());
-    let recovered = recovered.map_or_else(String::new, |time| format!("-{}", time.strftime(TIME_FORMAT)));
-    Some(format!("{folder}/changes/{cluster_id}{recovered}"))
-}
-
 /// Name of the schedule that created the backup.
 pub fn schedule(backup: &EtcdBackup) -> Option<&str> {
     backup.metadata.labels.as_ref()?.get(SCHEDULE).map(String::as_str)
 }
 
-fn origin(backup: &EtcdBackup, cluster: Option<&EtcdCluster>) -> Origin {
+fn origin(backup: &EtcdBackup, cluster: Option<&BackupSource>) -> Origin {
     let namespace = backup.namespace().unwrap_or_default();
     Origin {
         schedule: schedule(backup).map(|schedule| format!("{namespace}/{schedule}")),
         namespace,
         cluster: backup.spec.cluster_ref.name.clone(),
-        cluster_uid: cluster.and_then(ResourceExt::uid).unwrap_or_default(),
+        cluster_uid: cluster.and_then(BackupSource::owner).unwrap_or_default(),
         backup: backup.name_any(),
         backup_uid: backup.uid().unwrap_or_default(),
     }

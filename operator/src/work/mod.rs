@@ -12,3 +12,4 @@ pub mod prune;
 pub mod recorder;
 pub mod restore;
 pub mod result;
+pub mod source;

@@ -4,7 +4,7 @@
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
 use kube::Client;
 use kube::api::Api;
-use taffrail_crds::{BackupTarget, EtcdCluster, RunningCluster};
+use taffrail_crds::{BackupTarget, EtcdCluster, ExternalEtcd, RunningCluster};
 
 use super::pod::credentials;
 use crate::names::ObjectNames;
@@ -28,6 +28,7 @@ const GCS: &[&[&str]] = &[&["credentials.json"]];
 const AZURE: &[&[&str]] = &[&["accountKey", "sasToken", "clientSecret"]];
 const IDENTITY: &[&[&str]] = &[&["identity"]];
 const CLIENT: &[&[&str]] = &[&["ca.crt"], &["tls.crt"], &["tls.key"]];
+const AUTHORITY: &[&[&str]] = &[&["ca.crt"]];
 const ROOT: &[&[&str]] = &[&["password"]];
 const USER: &[&[&str]] = &[&["username"], &["password"]];
 
@@ -55,6 +56,15 @@ pub fn of_client(cluster: &EtcdCluster, names: &ObjectNames) -> Vec<Need> {
 pub fn of_running_cluster(cluster: &RunningCluster) -> Vec<Need> {
     let secrets = [(&cluster.client_secret_ref, CLIENT), (&cluster.root_secret_ref, USER)];
     let named = secrets.map(|(secret, keys)| (secret.as_ref().map(|one| one.name.as_str()), keys));
+    named.into_iter().filter_map(of_secret).collect()
+}
+
+pub fn of_external(external: &ExternalEtcd) -> Vec<Need> {
+    let secrets = [
+        (&external.spec.client_secret_ref, AUTHORITY),
+        (&external.spec.root_secret_ref, ROOT),
+    ];
+    let named = secrets.map(|(secret, keys)| (secret.as_ref().map(|secret| secret.name.as_str()), keys));
     named.into_iter().filter_map(of_secret).collect()
 }
 

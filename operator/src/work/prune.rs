@@ -6,6 +6,7 @@ use kube::ResourceExt;
 use taffrail_crds::{BackupRetention, EtcdBackup, EtcdBackupSchedule};
 use taffrail_worker::request::{Prune, Request};
 
+use super::backup::schedule_folder;
 use super::job::{JobKind, JobLimits, job, name};
 use super::pod::{STALL_SECONDS, spec, tool, volumes};
 
@@ -15,7 +16,8 @@ pub const AFTER: &str = "etcd.taffrail.dev/after";
 /// Inputs for a prune Job. There is one Job per successful backup.
 pub struct Pruning<'a> {
     pub schedule: &'a EtcdBackupSchedule,
-    pub retention: &'a BackupRetention,
+    /// Without it, the Job only lists the store.
+    pub retention: Option<&'a BackupRetention>,
     pub cluster_uid: String,
     pub keep: Vec<String>,
     pub unusable: Vec<String>,
@@ -28,9 +30,19 @@ impl Pruning<'_> {
     pub fn job(self, image: &str) -> Job {
         let (schedule, template) = (self.schedule, &self.schedule.spec.template);
         let after = self.after.uid().unwrap_or_default();
+        let stored = self.after.status.as_ref().and_then(|status| status.artifact.clone());
         let request = Request::Prune(Box::new(Prune {
             target: template.target.clone(),
-            retention: self.retention.clone(),
+            retention: self.retention.cloned(),
+            folder: Some(schedule_folder(
+                &schedule.namespace().unwrap_or_default(),
+                &template.cluster_ref.name,
+                &schedule.name_any(),
+            )),
+            external_after: template
+                .cluster_ref
+                .is_external()
+                .then(|| stored.unwrap_or_default().key),
             schedule: format!("{}/{}", schedule.namespace().unwrap_or_default(), schedule.name_any()),
             cluster_uid: self.cluster_uid,
             keep: self.keep,

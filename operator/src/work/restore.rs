@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use taffrail_crds::{CLUSTER, EtcdCluster, EtcdMember, MEMBER, POD_HASH, PointInTime, ROLE, RestoreStatus, SecretRef};
 
 use super::pod::{self, STALL_SECONDS};
-use crate::kube::pod_spec::mount;
+use crate::kube::pod_spec::{mount, scratch};
 use crate::names::{DATA, ObjectNames, short_hash};
 use taffrail_worker::request::{Fetch, FetchSnapshot, Finish, MemberAddress, Request, Selection};
 
@@ -121,13 +121,17 @@ pub fn check_name(names: &ObjectNames) -> String {
 pub const CHECKED: &str = "etcd.taffrail.dev/checked-backup";
 
 pub fn backup_hash(backup: &RestoreStatus) -> String {
-    let checked = (&backup.object, &backup.artifact, &backup.until);
+    let checked = (backup.stored(), &backup.artifact, &backup.until);
     short_hash(&serde_json::to_vec(&checked).unwrap_or_default())
 }
 
 /// Builds the pod that checks a backup before a roll-back. `image` is the operator's own.
 pub fn check_pod(cluster: &EtcdCluster, names: &ObjectNames, backup: &RestoreStatus, image: &str) -> Pod {
-    let (request, (volumes, mounts)) = fetch(backup);
+    let (request, (mut volumes, mut mounts)) = fetch(backup);
+    if backup.folder.is_some() {
+        volumes.push(scratch("scratch", backup.pod.scratch_size.as_deref()));
+        mounts.push(mount("scratch", DATA, false));
+    }
     let request = match request {
         Request::Fetch(fetch) => Request::CheckBackup(fetch),
         other => other,
@@ -148,7 +152,7 @@ fn fetch(restore: &RestoreStatus) -> (Request, (Vec<Volume>, Vec<VolumeMount>)) 
     let (folder, data_dir) = (DATA.to_owned(), Some(DATA_DIR.to_owned()));
     if let Some(cluster) = &restore.cluster {
         let request = FetchSnapshot {
-            members: cluster.endpoints.iter().map(|url| address(url)).collect(),
+            members: cluster.endpoints.iter().map(|url| MemberAddress::of_url(url)).collect(),
             folder,
             data_dir,
             stall_seconds: STALL_SECONDS,
@@ -174,20 +178,6 @@ fn fetch(restore: &RestoreStatus) -> (Request, (Vec<Volume>, Vec<VolumeMount>)) 
         stall_seconds: STALL_SECONDS,
     };
     (Request::Fetch(Box::new(request)), volumes)
-}
-
-/// The certificate of a member outside of this operator's control is valid for the host in its URL.
-fn address(url: &str) -> MemberAddress {
-    let host = url.split_once("://").map_or(url, |(_, rest)| rest);
-    let host = host
-        .rsplit_once(':')
-        .filter(|(_, port)| !port.contains(']'))
-        .map_or(host, |(host, _)| host);
-    MemberAddress {
-        name: url.into(),
-        url: url.into(),
-        server_name: host.trim_matches(['[', ']']).into(),
-    }
 }
 
 /// Makes a later snapshot from the one in the backup.

@@ -143,11 +143,15 @@ pub fn why_not_working(pod: &Pod) -> String {
 /// Reads the page `/status` of a pod that adopts a cluster or stores changes. It has the fields of a custom resource's
 /// status.
 pub async fn read_status<T: DeserializeOwned>(context: &Context, pod: &Pod) -> Result<T, String> {
-    let host = pods::host(pod).filter(|_| pods::phase(pod) == "Running");
-    let host = host.ok_or_else(|| why_not_working(pod))?;
-    let page = context.etcd.status_page(&format!("http://{host}:{METRICS_PORT}")).await;
+    let url = status_url(pod).ok_or_else(|| why_not_working(pod))?;
+    let page = context.etcd.status_page(&url).await;
     let page = page.map_err(|error| obstacle(pod).unwrap_or_else(|| error.to_string()))?;
     serde_json::from_str(&page).map_err(|error| format!("/status: {error}"))
+}
+
+pub fn status_url(pod: &Pod) -> Option<String> {
+    let host = pods::host(pod).filter(|_| pods::phase(pod) == "Running")?;
+    Some(format!("http://{host}:{METRICS_PORT}"))
 }
 
 /// Returns whether fetch found an existing data directory: an earlier attempt had already restored the volume, so this

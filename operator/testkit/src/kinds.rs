@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use taffrail_crds::{
     EtcdBackup, EtcdBackupSchedule, EtcdCluster, EtcdDefragmentation, EtcdMember, EtcdRole, EtcdRollback, EtcdUser,
+    ExternalEtcd,
 };
 
 #[derive(Debug)]
@@ -87,6 +88,7 @@ kinds! {
     "etcd.taffrail.dev" "v1alpha1" "etcdmembers" "EtcdMember" true true typed::<EtcdMember>;
     "etcd.taffrail.dev" "v1alpha1" "etcddefragmentations" "EtcdDefragmentation" true true typed::<EtcdDefragmentation>;
     "etcd.taffrail.dev" "v1alpha1" "etcdrollbacks" "EtcdRollback" true true typed::<EtcdRollback>;
+    "etcd.taffrail.dev" "v1alpha1" "externaletcds" "ExternalEtcd" true true typed::<ExternalEtcd>;
     "etcd.taffrail.dev" "v1alpha1" "etcdusers" "EtcdUser" true true typed::<EtcdUser>;
     "etcd.taffrail.dev" "v1alpha1" "etcdroles" "EtcdRole" true true typed::<EtcdRole>;
     "etcd.taffrail.dev" "v1alpha1" "etcdbackups" "EtcdBackup" true true typed::<EtcdBackup>;

@@ -81,6 +81,8 @@ fn of_the_operator() -> BTreeSet<String> {
         duration: Some(1),
     };
     metrics.set_backups("ns", "a", &figures);
+    let external = serde_json::json!({"certificates": [{"name": "client", "notAfter": "2030-01-01T00:00:00Z"}]});
+    metrics.set_external("ns", "externaletcd/a", &serde_json::from_value(external).unwrap());
     metrics.backup_failed("ns", "a", "AccessDenied");
     metrics.defragmented("ns", "a", true);
     metrics.reclaimed("ns", "a", 1);

@@ -3,7 +3,7 @@
 
 use crate::support::repository;
 use serde_json::{Map, Value, json};
-use taffrail_crds::{EtcdBackupSchedule, EtcdCluster};
+use taffrail_crds::{EtcdBackupSchedule, EtcdCluster, ExternalEtcd};
 
 use kube::CustomResourceExt;
 
@@ -64,6 +64,9 @@ fn schema() -> Value {
         json!({"type": "boolean"}),
         json!({"type": "array", "items": {"type": "object"}}),
     );
+    // It is empty by default.
+    let mut external = spec_of::<ExternalEtcd>();
+    external.as_object_mut().unwrap().remove("required");
     let mut schema = object(json!({
         "global": {"type": "object"},
         "fullnameOverride": {"type": "string", "maxLength": 40, "pattern": "^([a-z]([-a-z0-9]*[a-z0-9])?)?$"},
@@ -71,6 +74,7 @@ fn schema() -> Value {
         "annotations": strings,
         "keepOnUninstall": flag,
         "spec": spec_of::<EtcdCluster>(),
+        "external": external,
         "backup": object(json!({"enabled": flag, "spec": schedule()})),
         "networkPolicy": object(json!({
             "enabled": flag, "clientsFrom": rules, "metricsFrom": rules, "operatorFrom": rules, "extraIngress": rules,

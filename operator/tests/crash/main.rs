@@ -7,6 +7,7 @@ mod backups;
 mod bootstrap;
 mod changes;
 mod expectations;
+mod external;
 mod false_alarms;
 mod first_start;
 mod growth;
@@ -132,6 +133,8 @@ scenarios! {
     recreated_backup_finds_its_stored_result = restores::from_a_recreated_backup;
     restore_waits_for_its_backup = restores::of_a_schedule;
     restore_stops_after_a_permanent_failure = restores::failing;
+    external_etcd_is_backed_up_and_verified = external::backed_up;
+    rollback_finds_its_backup_in_the_store = restores::rolled_back_from_the_store;
     restore_waits_for_its_store = restores::store_away;
     changed_spec_restarts_a_failed_restore = restores::given_up_and_changed;
     restored_cluster_is_not_restored_again = restores::once;

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use crate::backups::{META, backup, create_backup_volume, phases, schedule};
 use crate::expectations::{Expectation, ensure, members};
 use crate::runner::{changing, creating_with, production, to_members};
-use crate::world::{Scenario, Summary, World};
+use crate::session::Session;
+use crate::world::{Scenario, Summary, World, run};
 
 const PLAIN: &str = "tls: {client: {mode: Disabled}, peer: {mode: Disabled}}";
 
@@ -105,10 +106,7 @@ pub async fn from_a_folder() -> Scenario {
 
 pub async fn from_the_store_of_a_schedule() -> Scenario {
     let declare = |world: &World| {
-        world.delete("EtcdBackup", "one");
-        let (key, stored) = world.state().bucket.pop_first().expect("there is a backup");
-        world.state().bucket.insert(key.replace("/manual/", "/often/"), stored);
-        schedule(world, "0 0 1 7 *", "");
+        move_to_schedule(world);
         world.change(
             "EtcdBackupSchedule",
             "often",
@@ -397,4 +395,60 @@ pub async fn damaged() -> Scenario {
     begin
         .then(&production(), "roll-back to a damaged backup", ask, end)
         .await
+}
+
+/// Leaves a schedule whose only backup has no EtcdBackup.
+fn move_to_schedule(world: &World) {
+    world.delete("EtcdBackup", "one");
+    let (key, stored) = world.state().bucket.pop_first().expect("there is a backup");
+    world.state().bucket.insert(key.replace("/manual/", "/often/"), stored);
+    schedule(world, "0 0 1 7 *", "");
+}
+
+fn roll_back_by_schedule(world: &World, revision: usize) {
+    let cluster = serde_json::from_value(world.get("EtcdCluster", "main").unwrap_or_default()).expect("a cluster");
+    let mut request = taffrail_crds::EtcdRollback::for_cluster("back", &cluster, "", revision.to_string().parse().ok());
+    request.spec.schedule_name = Some("often".into());
+    world.create(&json!(request).to_string());
+}
+
+pub async fn rolled_back_from_the_store() -> Scenario {
+    let ask = |world: &World| {
+        move_to_schedule(world);
+        let revision = world.state().bucket.values().map(|backup| backup.log.len()).sum();
+        roll_back_by_schedule(world, revision);
+    };
+    backed_up(1)
+        .await
+        .then(&production(), "rollback from the store", ask, went_back(1))
+        .await
+}
+
+#[test]
+fn a_moment_that_the_store_lacks_stops_no_member() {
+    run(async {
+        let session = Session::after(backed_up(1).await).await;
+        move_to_schedule(&session);
+        roll_back_by_schedule(&session, 1_000_000);
+        session
+            .until(
+                "the refusal",
+                crate::session::has_phase("EtcdRollback", "back", "Failed"),
+            )
+            .await;
+        assert!(
+            session
+                .get("EtcdRollback", "back")
+                .unwrap()
+                .to_string()
+                .contains("nearest earlier")
+        );
+        assert!(session.status("main")["rollBack"].is_null());
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_newer_choice_does_not_replace_a_finished_restore() {
+    run(async { crate::world::two_operators(&of_a_schedule().await, &production(), 0..8).await });
 }

@@ -14,7 +14,7 @@ type Right = (&'static str, String, &'static str);
 fn is_needed_elsewhere((group, resource, verb): &Right) -> Option<&'static str> {
     match (*group, resource.as_str(), *verb) {
         (_, _, "watch") => Some("for the controllers' watches, which scenarios replace by direct calls of reconcile"),
-        (_, "etcdclusters" | "secrets" | "services" | "poddisruptionbudgets", "list") => {
+        (_, "etcdclusters" | "externaletcds" | "secrets" | "services" | "poddisruptionbudgets", "list") => {
             Some("every watch starts with a list")
         }
         (_, "etcdmembers", "get") => Some("belongs to list"),

@@ -6,17 +6,42 @@ use jiff::Timestamp;
 use taffrail_crds::{Artifact, Verification};
 use tokio::time::{Instant, sleep};
 
+use super::manifest::UNUSABLE_ENDING;
 use super::mount_paths::MountPaths;
 use super::request::Check;
+use super::store::BackupStore;
 use super::{Outcome, Reason, WorkFailure};
 use taffrail_etcd_client::{DataError, DataHash, Endpoint, Etcd, EtcdError, EtcdSession, MemberClient};
 
 const QUICK: Duration = Duration::from_secs(5);
 const LONG: Duration = Duration::from_secs(600);
+const MARK_STALL_SECONDS: u64 = 60;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Fails if the member does not serve, cannot be queried, or has other data.
 pub async fn check(request: &Check, mount_paths: &MountPaths) -> Result<Outcome, WorkFailure> {
+    let result = compare_member(request, mount_paths).await;
+    if let (Err(failure), Some(target)) = (&result, &request.target)
+        && failure.reason == Reason::DataMismatch
+    {
+        // A restore from the bucket alone finds damage by its checksums, but not this.
+        let marked = async {
+            let store = BackupStore::open(target, mount_paths, Default::default(), MARK_STALL_SECONDS)?;
+            store
+                .create(
+                    &format!("{}{UNUSABLE_ENDING}", request.artifact.key),
+                    failure.message.clone().into(),
+                )
+                .await
+        };
+        if let Err(failure) = marked.await {
+            tracing::warn!(%failure, "cannot mark the backup as unusable in the store");
+        }
+    }
+    result
+}
+
+async fn compare_member(request: &Check, mount_paths: &MountPaths) -> Result<Outcome, WorkFailure> {
     let credentials = mount_paths.member_credentials(&request.url)?;
     let at = Endpoint {
         url: request.url.clone(),

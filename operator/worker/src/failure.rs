@@ -45,6 +45,8 @@ pub enum Reason {
     NewerFormat,
     NoMemberAvailable,
     MemberBehind,
+    /// An endpoint belongs to another cluster.
+    ClusterIdMismatch,
     MemberAccessDenied,
     NoQuorum,
     /// The alarm CORRUPT is active.
@@ -69,6 +71,7 @@ impl Reason {
             | NotFound
             | ChangesMissing
             | BackupAmbiguous
+            | ClusterIdMismatch
             | AlreadyExists
             | DirectoryNotEmpty
             | ChecksumMismatch

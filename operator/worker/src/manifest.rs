@@ -19,6 +19,9 @@ pub const MANIFEST_BYTES_MAX: u64 = 64 << 10;
 /// File name extension of manifests.
 pub const ENDING: &str = ".json";
 
+/// An object with this extension beside a backup marks it as having failed its verification.
+pub const UNUSABLE_ENDING: &str = ".unusable";
+
 /// The contents of a manifest.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]

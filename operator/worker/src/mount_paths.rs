@@ -54,10 +54,15 @@ impl MountPaths {
     }
 
     fn tls(&self) -> Result<ClientTls, WorkFailure> {
+        let certificate = text(&self.client, "tls.crt")?;
         Ok(ClientTls {
             authorities: needed(&self.client, "ca.crt")?,
-            certificate: needed(&self.client, "tls.crt")?,
-            key: needed(&self.client, "tls.key")?,
+            key: if certificate.is_some() {
+                needed(&self.client, "tls.key")?
+            } else {
+                String::new()
+            },
+            certificate: certificate.unwrap_or_default(),
         })
     }
 }

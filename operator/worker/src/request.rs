@@ -1,7 +1,11 @@
 //! The contract between the operator, which creates pods, and the program in them: the task and its result.
 
 use serde::{Deserialize, Serialize};
-use taffrail_crds::{Artifact, BackupRetention, BackupTarget, Compression, PointInTime, Verification};
+use taffrail_crds::{
+    Artifact, BackupRetention, BackupTarget, Compression, PointInTime, RecordedChanges, Recoverable, RecoverableRange,
+    Verification,
+};
+use taffrail_etcd_client::Endpoint;
 
 /// Environment variable with the request.
 pub const REQUEST: &str = "TAFFRAIL_REQUEST";
@@ -28,7 +32,7 @@ pub enum Request {
     Lookup(Box<Lookup>),
     Fetch(Box<Fetch>),
     FetchSnapshot(FetchSnapshot),
-    /// Reads everything that this request would fetch, and writes nothing.
+    /// Reads everything that this request would fetch. Only a choice from a folder needs scratch space.
     CheckBackup(Box<Fetch>),
     Finish(Finish),
     Check(Box<Check>),
@@ -56,6 +60,9 @@ pub struct Take {
     /// Folder for later changes, for the manifest.
     #[serde(default)]
     pub changes: Option<String>,
+    /// Set for an ExternalEtcd. Then `changes` is only the beginning of the folder's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external: Option<ExternalSource>,
     /// The origin of the backup, for the manifest.
     pub origin: Origin,
     /// Size of the parts of an upload, which determines the memory use.
@@ -74,6 +81,39 @@ pub struct MemberAddress {
     pub url: String,
     /// The name in the member's certificate.
     pub server_name: String,
+}
+
+impl MemberAddress {
+    /// The certificate of a member outside of this operator's control is valid for the host in its URL.
+    pub fn of_url(url: &str) -> Self {
+        let host = url.split_once("://").map_or(url, |(_, rest)| rest);
+        let host = host
+            .rsplit_once(':')
+            .filter(|(_, port)| !port.contains(']'))
+            .map_or(host, |(host, _)| host);
+        Self {
+            name: url.into(),
+            url: url.into(),
+            server_name: host.trim_matches(['[', ']']).into(),
+        }
+    }
+
+    pub fn endpoint(&self) -> Endpoint {
+        Endpoint {
+            url: self.url.clone(),
+            server_name: self.server_name.clone(),
+        }
+    }
+}
+
+/// An etcd that may be restored or replaced without the operator's knowledge.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ExternalSource {
+    /// The ID that the cluster must have, in hexadecimal.
+    pub cluster_id: String,
+    /// `http://HOST:PORT` of the recorder, which knows the current history.
+    pub recorder: Option<String>,
 }
 
 /// The origin of a backup, in its manifest. Retention only considers backups of the same schedule.
@@ -176,14 +216,25 @@ pub struct Check {
     pub artifact: Artifact,
     /// Seconds to wait until the member is ready.
     pub patience_seconds: u64,
+    /// The store in which the backup is marked as unusable if the data differ.
+    #[serde(default)]
+    pub target: Option<BackupTarget>,
 }
 
-/// Deletes the backups of one schedule that `retention` no longer keeps.
+/// Deletes the backups of one schedule that `retention` no longer keeps, and lists the others.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Prune {
     pub target: BackupTarget,
-    pub retention: BackupRetention,
+    /// Without it, nothing is deleted.
+    #[serde(default)]
+    pub retention: Option<BackupRetention>,
+    /// The folder whose recoverable ranges are reported.
+    #[serde(default)]
+    pub folder: Option<String>,
+    /// For an ExternalEtcd: key of the newest backup that this operator has made.
+    #[serde(default)]
+    pub external_after: Option<String>,
     /// As in [`Origin`].
     pub schedule: String,
     pub cluster_uid: String,
@@ -216,12 +267,44 @@ pub struct StoreChanges {
     pub cluster: MemberAddress,
     /// The ID that the cluster must have, in hexadecimal.
     pub cluster_id: String,
+    /// For an ExternalEtcd: the backup that begins each history. Its `key` is the folder of the backups, and its
+    /// `members` are watched instead of `cluster`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<Take>,
     /// How long changes wait until they are written to a file: `500ms`.
     pub interval: String,
-    /// Port of the page `/status`, which is a [`taffrail_crds::RecordedChanges`].
+    /// Port of the page `/status`, which is a [`RecorderStatus`].
     pub status_port: u16,
     #[serde(default = "a_minute")]
     pub stall_seconds: u64,
+}
+
+impl StoreChanges {
+    /// Returns `interval`, or zero if it is invalid.
+    pub fn write_interval(&self) -> std::time::Duration {
+        self.interval
+            .parse::<jiff::SignedDuration>()
+            .unwrap_or_default()
+            .unsigned_abs()
+    }
+}
+
+/// The page `/status` of a recorder.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RecorderStatus {
+    #[serde(flatten)]
+    pub changes: RecordedChanges,
+    /// The stored changes since the last gap, whether or not they have a backup.
+    pub run: Option<RecoverableRange>,
+    /// For an ExternalEtcd: the folder of the current history.
+    pub folder: String,
+    /// How often that folder was found to have everything up to the cluster's revision.
+    pub confirmations: u64,
+    /// The recorder's `interval`, by which each confirmation may be delayed.
+    pub interval_seconds: u64,
+    /// The store's content after the first backup of that history.
+    pub recoverable: Option<Recoverable>,
 }
 
 /// The result in the termination message, as one line of JSON.
@@ -253,6 +336,11 @@ pub enum Outcome {
         /// Backups that should be deleted, but the store does not allow it.
         #[serde(default)]
         refused: usize,
+        /// Backups that retention ignored, because another operator may need them.
+        #[serde(default)]
+        held: usize,
+        #[serde(default)]
+        recoverable: Option<Recoverable>,
     },
     Failed {
         /// Reason for a condition, for example NoSuchBucket. See [`crate::Reason`].

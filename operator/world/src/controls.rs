@@ -20,6 +20,8 @@ pub struct Controls {
     pub unknown_flags: BTreeSet<String>,
     /// The volumes of members cannot leave the node that used them last.
     pub local_volumes: bool,
+    /// Deployments of recorders get pods. The bucket then changes with every tick.
+    pub runs_recorders: bool,
     /// Pods with one of these priority classes are refused, also in a dry run.
     pub missing_priority_classes: BTreeSet<String>,
     /// Requests of the operator that fail with status 500, such as `list pods` or `patch etcdclusters/status`.

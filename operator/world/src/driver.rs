@@ -17,7 +17,7 @@ use serde_json::Value;
 use taffrail_crds::{EtcdCluster, EtcdRole, EtcdUser};
 use taffrail_operator::access;
 use taffrail_operator::state::context::Context;
-use taffrail_operator::{backup, defragmentation, schedule};
+use taffrail_operator::{backup, defragmentation, external, schedule};
 
 use super::api::client;
 use super::{CrashState, FakeEtcd, FaultInjector, Summary, World};
@@ -99,6 +99,13 @@ impl OperatorInstance {
         self.each(world, |_| true, reconcile).await
             && self
                 .each(world, kept, |one, context| discard_action(access::sweep(one, context)))
+                .await
+            && self
+                .each(
+                    world,
+                    |_| true,
+                    |object, context| discard_action(external::reconcile(object, context)),
+                )
                 .await
             && self.each(world, |_| true, access_role).await
             && self.each(world, |_| true, access_user).await

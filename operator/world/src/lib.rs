@@ -4,6 +4,7 @@
 //! are checked at every step and reported by [`World::violations`].
 
 pub mod api;
+mod bucket;
 mod clients;
 mod controls;
 pub mod driver;
@@ -33,6 +34,7 @@ pub use etcd::{FakeEtcd, History};
 pub use fault_injector::{CrashPoint, CrashState, FaultInjector};
 pub use kubelet::{Data, Disk, Process, items, text};
 pub use summary::Summary;
+pub use taffrail_worker::catalog::Wanted;
 
 /// Simulated time per tick.
 pub const TICK: SignedDuration = SignedDuration::from_secs(5);
@@ -59,6 +61,11 @@ pub struct State {
     pub controls: Controls,
     /// Objects in the bucket for backups, by key.
     pub bucket: BTreeMap<String, Stored>,
+    /// Objects with recorded changes by key, each with the whole log up to its last revision.
+    pub changes: BTreeMap<String, Vec<u64>>,
+    /// Status pages of the running recorders, by their addresses.
+    pub recorders: BTreeMap<String, taffrail_worker::request::RecorderStatus>,
+    pub external: etcd::External,
     /// All rights that requests have needed so far.
     pub requests: BTreeSet<RequiredRight>,
     /// Number of objects in the responses to all list requests.
@@ -78,8 +85,10 @@ pub struct State {
 }
 
 /// A backup in the bucket.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Stored {
+    /// The folder of the later changes.
+    pub changes: Option<String>,
     pub backup_uid: String,
     pub schedule: Option<String>,
     pub cluster_uid: String,
@@ -110,6 +119,9 @@ impl World {
             ready_outside: None,
             controls: Controls::default(),
             bucket: BTreeMap::new(),
+            changes: BTreeMap::new(),
+            recorders: BTreeMap::new(),
+            external: etcd::External::default(),
             requests: BTreeSet::new(),
             objects_listed: 0,
             violations: Vec::new(),
@@ -150,6 +162,7 @@ impl World {
         state.ticks += 1;
         state.now += TICK;
         state.api.now = state.now.to_string();
+        state.external.tick(state.ticks);
         kubelet::tick(state);
         etcd::tick(state);
         kubelet::report(state);

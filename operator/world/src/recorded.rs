@@ -101,6 +101,7 @@ fn stored(record: &Value) -> (String, Stored) {
     let stored = Stored {
         backup_uid: field(record, "backup_uid"),
         schedule: None,
+        changes: None,
         cluster_uid: field(record, "cluster_uid"),
         taken_at: text(record, "/taken_at").parse().expect("a time"),
         log: field(record, "log"),

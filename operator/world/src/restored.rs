@@ -6,13 +6,15 @@ use super::World;
 use super::api::{Key, kind_named};
 
 /// Kinds in the order in which they are restored.
-const KINDS: [&str; 8] = [
+const KINDS: [&str; 10] = [
     "PersistentVolumeClaim",
     "Secret",
     "Pod",
     "EtcdCluster",
     "EtcdMember",
     "EtcdRollback",
+    "ExternalEtcd",
+    "EtcdBackupSchedule",
     "PodDisruptionBudget",
     "Service",
 ];

@@ -30,12 +30,13 @@ const fn made(api: &'static str, plural: &'static str) -> ObjectKind {
 }
 
 /// Secrets must never be added here.
-pub const OBJECT_KINDS: [ObjectKind; 14] = [
+pub const OBJECT_KINDS: [ObjectKind; 15] = [
     taffrail_kind("etcdmembers"),
     taffrail_kind("etcdbackups"),
     taffrail_kind("etcdbackupschedules"),
     taffrail_kind("etcddefragmentations"),
     taffrail_kind("etcdrollbacks"),
+    taffrail_kind("externaletcds"),
     taffrail_kind("etcdusers"),
     taffrail_kind("etcdroles"),
     made("/api/v1", "pods"),

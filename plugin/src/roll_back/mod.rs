@@ -37,14 +37,18 @@ pub async fn run(session: &Session, flags: RollBackFlags) -> Result<(), CommandE
     }
     let cluster = find::cluster(session, &flags.cluster).await?;
     let until = flags.until.get();
-    let backup: EtcdBackup = match (&flags.to, &until) {
-        (None, Some(until)) => newest_before(session, &flags.cluster, until).await?,
-        (to, _) => find::named(session, to.as_deref().unwrap_or_default()).await?,
-    };
-    check_usable(&backup)?;
-    check_same_cluster(&cluster, &backup)?;
-    let request_name = format!("{name}-{}", session.stamp());
-    let request = EtcdRollback::for_cluster(&request_name, &cluster, &backup.name_any(), until);
+    let mut request = EtcdRollback::for_cluster(&format!("{name}-{}", session.stamp()), &cluster, "", until.clone());
+    request.spec.schedule_name = store_schedule(session, &flags).await?;
+    request.spec.history.clone_from(&flags.history);
+    if request.spec.schedule_name.is_none() {
+        let backup: EtcdBackup = match (&flags.to, &until) {
+            (None, Some(until)) => newest_before(session, &flags.cluster, until).await?,
+            (to, _) => find::named(session, to.as_deref().unwrap_or_default()).await?,
+        };
+        check_usable(&backup)?;
+        check_same_cluster(&cluster, &backup)?;
+        request.spec.backup_name = backup.name_any();
+    }
     if flags.dry_run {
         return create(session, &request, true).await;
     }
@@ -53,9 +57,45 @@ pub async fn run(session: &Session, flags: RollBackFlags) -> Result<(), CommandE
         Ok(submitted) => object::wait(session, &submitted, &flags.wait).await,
         // The operator or the user's role is older than the kind.
         Err(CommandError::Missing(_) | CommandError::Forbidden(_)) => {
+            if let (Some(_), Some(until)) = (&request.spec.schedule_name, &until) {
+                if flags.schedule.is_some() || flags.history.is_some() {
+                    return Err(CommandError::Wrong(
+                        "--schedule and --history need the right to create EtcdRollbacks".into(),
+                    ));
+                }
+                request.spec.schedule_name = None;
+                request.spec.backup_name = newest_before(session, name, until).await?.name_any();
+            }
             annotations::run(session, &cluster, &request, &flags.wait).await
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Returns the schedule in whose store the operator should look for the moment.
+async fn store_schedule(session: &Session, flags: &RollBackFlags) -> Result<Option<String>, CommandError> {
+    if flags.to.is_some() {
+        return Ok(None);
+    }
+    let mut schedules = crate::status::schedules(session, &flags.cluster).await;
+    schedules.retain(|schedule| match &flags.schedule {
+        Some(name) => schedule.name_any() == *name,
+        // An operator that reports no ranges may be too old to roll back from a store.
+        None => {
+            schedule.spec.record_changes.is_some()
+                && schedule
+                    .status
+                    .as_ref()
+                    .is_some_and(|status| status.recoverable.is_some())
+        }
+    });
+    match &schedules[..] {
+        [only] => Ok(Some(only.name_any())),
+        _ if flags.schedule.is_none() && flags.history.is_none() => Ok(None),
+        _ => Err(CommandError::Wrong(format!(
+            "--schedule must name an EtcdBackupSchedule of {}",
+            flags.cluster
+        ))),
     }
 }
 
@@ -99,18 +139,18 @@ async fn newest_before(session: &Session, cluster: &str, until: &PointInTime) ->
     let usable = backups
         .items
         .into_iter()
-        .filter(|one| one.spec.cluster_ref.name == cluster && check_usable(one).is_ok());
+        .filter(|one| one.spec.cluster_ref.cluster_name() == cluster && check_usable(one).is_ok());
     let newest = usable.filter(|one| artifact(one).is_some()).max_by_key(artifact);
     newest.ok_or_else(|| {
         CommandError::Missing(format!(
-            "there is no EtcdBackup of {cluster} from before {until} that was made by an EtcdBackupSchedule"
+            "there is no EtcdBackup of {cluster} from before {until} that was made by an EtcdBackupSchedule: to look in a schedule's store, add --schedule"
         ))
     })
 }
 
 /// Refuses a backup of another cluster, which would replace all data of this one.
 fn check_same_cluster(cluster: &EtcdCluster, backup: &EtcdBackup) -> Result<(), CommandError> {
-    let (name, of) = (cluster.name_any(), &backup.spec.cluster_ref.name);
+    let (name, of) = (cluster.name_any(), &backup.spec.cluster_ref.qualified_name());
     if *of == name {
         return Ok(());
     }
@@ -143,7 +183,7 @@ fn announce(session: &Session, request: &EtcdRollback) {
         .until
         .as_ref()
         .map(|until| format!(" and the changes after it, up to {until}"));
-    let (name, to, later) = (&spec.cluster_ref.name, &spec.backup_name, later.unwrap_or_default());
+    let (name, to, later) = (&spec.cluster_ref.name, spec.source(), later.unwrap_or_default());
     session
         .out
         .line(&format!("rolling back etcdcluster/{name} to {to}{later}"));

@@ -25,8 +25,8 @@ pub async fn submit(session: &Session, request: &EtcdRollback) -> Result<String,
         .iter()
         .filter(|other| other.phase() == Pending && !other.spec.cancel);
     match pending.find(|other| other.spec.accept_data_loss == spec.accept_data_loss) {
-        Some(same) if same.spec.backup_name == spec.backup_name && same.spec.until == spec.until => Ok(same.name_any()),
-        Some(other) => Err(other_request(&spec.cluster_ref.name, &other.spec.backup_name)),
+        Some(same) if same.spec.source() == spec.source() && same.spec.until == spec.until => Ok(same.name_any()),
+        Some(other) => Err(other_request(&spec.cluster_ref.name, &other.spec.source())),
         None => {
             let mut request = request.clone();
             // Names have whole seconds.

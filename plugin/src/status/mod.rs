@@ -8,7 +8,7 @@ mod text;
 
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
-use taffrail_crds::{EtcdBackupSchedule, EtcdCluster};
+use taffrail_crds::{EtcdBackupSchedule, EtcdCluster, ExternalEtcd, SourceRef};
 
 use crate::args::{OutputFormat, StatusFlags};
 use crate::failure::CommandError;
@@ -24,12 +24,24 @@ pub async fn run(session: &Session, flags: StatusFlags) -> Result<(), CommandErr
 }
 
 async fn one(session: &Session, name: &str, flags: &StatusFlags) -> Result<(), CommandError> {
-    let cluster = find::cluster(session, name).await?;
-    let schedules = schedules(session, name).await;
-    let mut summary = ClusterSummary::of(&cluster, schedules);
-    if flags.live {
-        live::query_members(session, &cluster, &mut summary, flags.secret.as_deref()).await?;
-    }
+    let summary = match find::source(session, name).await? {
+        find::Source::Cluster(cluster) => {
+            let mut summary = ClusterSummary::of(&cluster, schedules(session, name).await);
+            if flags.live {
+                live::query_members(session, &cluster, &mut summary, flags.secret.as_deref()).await?;
+            }
+            summary
+        }
+        find::Source::External(_) if flags.live => {
+            return Err(CommandError::Wrong(
+                "--live needs an EtcdCluster: use etcdctl for an ExternalEtcd".into(),
+            ));
+        }
+        find::Source::External(external) => {
+            let name = SourceRef::external(&external.name_any()).qualified_name();
+            ClusterSummary::of_external(&external, &schedules(session, &name).await)
+        }
+    };
     match flags.output {
         OutputFormat::Text => text::one(&summary, (session.now)())
             .iter()
@@ -51,6 +63,14 @@ async fn all(session: &Session, flags: &StatusFlags) -> Result<(), CommandError>
         .iter()
         .map(|cluster| ClusterSummary::of(cluster, Vec::new()))
         .collect();
+    let externals: Api<ExternalEtcd> = if flags.all_namespaces {
+        Api::all(session.client.clone())
+    } else {
+        session.api()
+    };
+    // The operator or the user's role may be older than the kind.
+    let externals = externals.list(&ListParams::default()).await.into_iter().flatten();
+    summaries.extend(externals.map(|external| ClusterSummary::of_external(&external, &[])));
     summaries.sort_by(|one, other| (&one.namespace, &one.name).cmp(&(&other.namespace, &other.name)));
     if flags.output == OutputFormat::Json {
         return print_json(session, &summaries);
@@ -70,10 +90,10 @@ async fn all(session: &Session, flags: &StatusFlags) -> Result<(), CommandError>
 }
 
 /// Returns the cluster's schedules, or none if the user may not list them.
-async fn schedules(session: &Session, cluster: &str) -> Vec<EtcdBackupSchedule> {
+pub(crate) async fn schedules(session: &Session, cluster: &str) -> Vec<EtcdBackupSchedule> {
     let list = session.api::<EtcdBackupSchedule>().list(&ListParams::default()).await;
     let mut found = list.map(|list| list.items).unwrap_or_default();
-    found.retain(|one| one.spec.template.cluster_ref.name == cluster);
+    found.retain(|one| one.spec.template.cluster_ref.qualified_name() == cluster);
     found.sort_by_key(ResourceExt::name_any);
     found
 }

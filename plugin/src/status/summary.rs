@@ -4,13 +4,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde::Serialize;
 use taffrail_crds::{
-    BackupSummary, CertificateStatus, ConditionType, EtcdBackupSchedule, EtcdCluster, EtcdClusterStatus, MemberSummary,
-    RestorePhase, RollBackPhase,
+    BackupSummary, CertificateStatus, ConditionType, EtcdBackupSchedule, EtcdCluster, EtcdClusterStatus, ExternalEtcd,
+    MemberSummary, Recoverable, RestorePhase, RollBackPhase, is_true,
 };
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterSummary {
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub external: bool,
     pub name: String,
     pub namespace: String,
     pub phase: String,
@@ -62,13 +64,55 @@ pub struct ScheduleReport {
     pub schedule: String,
     pub suspend: bool,
     pub next: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recoverable: Option<Recoverable>,
 }
 
 impl ClusterSummary {
+    pub fn of_external(external: &ExternalEtcd, schedules: &[EtcdBackupSchedule]) -> Self {
+        let status = external.status.clone().unwrap_or_default();
+        let members = status.members.iter().cloned().map(|member| MemberSummary {
+            name: member.endpoint,
+            id: member.id,
+            role: member.role,
+            version: member.version,
+            healthy: member.error.is_none(),
+            reason: member.error,
+            ..MemberSummary::default()
+        });
+        let is_ready = is_true(&status.conditions, ConditionType::Ready.name());
+        Self {
+            external: true,
+            name: external.name_any(),
+            namespace: external.namespace().unwrap_or_default(),
+            phase: if is_ready { "External" } else { "ExternalNotReady" }.into(),
+            ready: format!(
+                "{}/{}",
+                members.clone().filter(|member| member.healthy).count(),
+                external.spec.endpoints.len()
+            ),
+            version: status.version,
+            leader: members
+                .clone()
+                .find(|member| member.role.as_deref() == Some("leader"))
+                .map(|member| member.name),
+            cluster_id: status.cluster_id,
+            doing: None,
+            under_way: Vec::new(),
+            alarms: status.alarms,
+            members: members.map(|seen| MemberReport { seen, live: None }).collect(),
+            conditions: status.conditions,
+            certificates: status.certificates,
+            backup: status.backup,
+            schedules: schedules.iter().map(ScheduleReport::of).collect(),
+        }
+    }
+
     pub fn of(cluster: &EtcdCluster, schedules: Vec<EtcdBackupSchedule>) -> Self {
         let status = cluster.status.clone().unwrap_or_default();
         let nothing_yet = || "not reconciled yet".to_owned();
         Self {
+            external: false,
             name: cluster.name_any(),
             namespace: cluster.namespace().unwrap_or_default(),
             phase: status.phase.clone().unwrap_or_else(nothing_yet),
@@ -101,6 +145,7 @@ impl ScheduleReport {
             name: schedule.name_any(),
             schedule: schedule.spec.schedule.clone(),
             suspend: schedule.spec.suspend,
+            recoverable: schedule.status.as_ref().and_then(|status| status.recoverable.clone()),
             next: schedule
                 .status
                 .as_ref()

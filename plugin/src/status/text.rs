@@ -69,8 +69,16 @@ pub fn one(summary: &ClusterSummary, now: Timestamp) -> Vec<String> {
 fn top(summary: &ClusterSummary) -> Vec<String> {
     let mut lines = vec![
         format!(
-            "EtcdCluster {}/{}: {}, {} ready",
-            summary.namespace, summary.name, summary.phase, summary.ready
+            "{} {}/{}: {}, {} ready",
+            if summary.external {
+                "ExternalEtcd"
+            } else {
+                "EtcdCluster"
+            },
+            summary.namespace,
+            summary.name,
+            summary.phase,
+            summary.ready
         ),
         format!(
             "version {}, leader {}, cluster ID {}, alarms {}",
@@ -225,5 +233,31 @@ fn schedules(summary: &ClusterSummary, now: Timestamp) -> Vec<String> {
         };
         format!("schedule {}: {}, {next}", one.name, one.schedule)
     };
-    summary.schedules.iter().map(line).collect()
+    summary
+        .schedules
+        .iter()
+        .flat_map(|schedule| std::iter::once(line(schedule)).chain(schedule.recoverable.iter().flat_map(ranges)))
+        .collect()
+}
+
+fn ranges(recoverable: &taffrail_crds::Recoverable) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (position, range) in recoverable.ranges.iter().enumerate() {
+        if position == 1 && recoverable.omitted > 0 {
+            lines.push(format!(
+                "  {} more ranges, which `kubectl taffrail backups` lists",
+                recoverable.omitted
+            ));
+        } else if position > 0 {
+            lines.push("  gap".into());
+        }
+        lines.push(format!(
+            "  recoverable: {} to {}, revisions {}-{}, history {}",
+            range.from, range.until, range.from_revision, range.until_revision, range.history
+        ));
+    }
+    if lines.is_empty() {
+        lines.push("  recoverable: unknown until retention has finished".into());
+    }
+    lines
 }

@@ -62,6 +62,8 @@ pub struct Recording {
     pub after_revision: i64,
     /// The ID that the cluster must have.
     pub cluster_id: Option<u64>,
+    /// Fail at a gap, and whenever the cluster may have been restored, because a restore by hand keeps its ID.
+    pub ends_at_doubt: bool,
 }
 
 impl Recording {
@@ -88,6 +90,10 @@ impl Recording {
                     Ok(changes) => recorder.add(changes, &cluster)?,
                     Err(error) => {
                         block_in_place(|| recorder.write())?;
+                        if self.ends_at_doubt {
+                            recorder.merging.join_all().await;
+                            return Err(error.into());
+                        }
                         watch.skip_to(revision_after_gap(error)?);
                     }
                 },
@@ -131,7 +137,9 @@ impl Recording {
             Some((last, _)) if last.number >= self.after_revision => ChangeWatch::after(last),
             _ => ChangeWatch::from(self.after_revision + 1),
         };
-        let watch = watch.expect_cluster(self.cluster_id.or(recorded_cluster));
+        let watch = watch
+            .expect_cluster(self.cluster_id.or(recorded_cluster))
+            .require_proof(self.ends_at_doubt);
         Ok((Recorder::new(&self.dir), watch))
     }
 }
@@ -148,7 +156,7 @@ fn revision_after_gap(error: WatchError) -> Result<i64> {
              another folder, and take a new snapshot"
         ),
         WatchError::OtherCluster { .. } => bail!("{error}: use another folder"),
-        WatchError::Canceled(_) => bail!(error),
+        WatchError::Canceled(_) | WatchError::Unproven => bail!(error),
     }
 }
 

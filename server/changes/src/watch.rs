@@ -39,6 +39,9 @@ struct ChangePosition {
     last: Option<Arc<Revision>>,
     /// Each open watch has a reference.
     open: Arc<()>,
+    was_open: bool,
+    /// See [`ChangeWatch::require_proof`].
+    requires_proof: bool,
 }
 
 /// The watch on one member. It is opened again when it breaks.
@@ -75,6 +78,8 @@ pub enum WatchError {
     OtherCluster { expected: u64, found: u64 },
     #[error("the cluster was restored from earlier data: its revision {0} is not the one that was received before")]
     Restored(i64),
+    #[error("the watch was interrupted before its first change, so the cluster may have been restored in the meantime")]
+    Unproven,
     #[error("the cluster has ended the watch of its changes: {0}")]
     Canceled(String),
 }
@@ -96,6 +101,8 @@ impl ChangeWatch {
             next: revision,
             last: None,
             open: Arc::default(),
+            was_open: false,
+            requires_proof: false,
         };
         Self {
             position: SharedPosition(Arc::new(Mutex::new(position))),
@@ -113,6 +120,13 @@ impl ChangeWatch {
     /// The watch fails if the cluster has another ID.
     pub fn expect_cluster(self, cluster_id: Option<u64>) -> Self {
         self.position.lock().cluster_id = cluster_id;
+        self
+    }
+
+    /// The watch fails after an interruption unless the cluster repeats the last revision. Otherwise it continues if
+    /// there is no such revision, or if a compaction may have removed it.
+    pub fn require_proof(self, is_required: bool) -> Self {
+        self.position.lock().requires_proof = is_required;
         self
     }
 
@@ -236,7 +250,13 @@ impl MemberWatch {
         if let Some(watch) = &mut self.open
             && header.revision >= watch.cursor.next() - i64::from(watch.repeats.is_none())
         {
-            watch.counted = Some(self.position.lock().open.clone());
+            let is_alone = !self.position.has_open_watch();
+            let mut position = self.position.lock();
+            if position.requires_proof && position.was_open && is_alone && watch.repeats.is_none() {
+                return Err(WatchError::Unproven);
+            }
+            position.was_open = true;
+            watch.counted = Some(position.open.clone());
             (self.behind_since, self.is_failure_logged) = (None, false);
             return Ok(());
         }
@@ -259,7 +279,7 @@ impl MemberWatch {
             self.open.as_mut().and_then(|watch| watch.repeats.take()),
             revisions.first(),
         ) && !last.is_repeated_by(first)
-            && (first.number <= last.number || !last.only_deletes())
+            && (first.number <= last.number || !last.only_deletes() || self.position.lock().requires_proof)
         {
             return Err(WatchError::Restored(last.number));
         }

@@ -37,6 +37,7 @@ pub struct Record {
 impl Record {
     pub async fn run(self) -> Result<()> {
         let recording = Recording {
+            ends_at_doubt: false,
             dir: self.dir,
             all_members: self.all_members,
             interval: self.interval,

@@ -323,3 +323,111 @@ async fn the_bucket_alone_restores_all_recorded_changes() {
     let status = taffrail_e2e_kubernetes::backups::wait_until_finished(&cluster.namespace, &recreated.name_any()).await;
     assert_eq!(status.artifact, original.status.and_then(|status| status.artifact));
 }
+
+async fn plugin(namespace: &Namespace, args: &str) -> String {
+    let args: Vec<&str> = args.split_whitespace().chain(["-n", namespace.name()]).collect();
+    let program = taffrail_e2e::program::profile_dir().join("kubectl-taffrail");
+    taffrail_e2e_kubernetes::run(&program.to_string_lossy(), &args, None)
+        .await
+        .expect("the command succeeds")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_moment_without_any_etcdbackup_is_rolled_back_to_and_restored() {
+    let cluster = start(Image::Taffrail, spec()).await;
+    let bucket = Bucket::start(&cluster.namespace).await;
+    record(&cluster, "often", bucket.target()).await;
+    let schedules: Api<EtcdBackupSchedule> = cluster.namespace.api();
+    wait::until("a recoverable range has begun", async || {
+        let from: Timestamp = schedules
+            .get("often")
+            .await
+            .ok()?
+            .status?
+            .recoverable?
+            .ranges
+            .pop()?
+            .from
+            .parse()
+            .ok()?;
+        (from < Timestamp::now()).then_some(())
+    })
+    .await;
+    assert!(
+        plugin(&cluster.namespace, "status safe")
+            .await
+            .contains("recoverable: 2")
+    );
+    let put = async |value: &'static str| {
+        client(&cluster)
+            .await
+            .put(requests::put("key", value))
+            .await
+            .header
+            .map_or(0, |header| header.revision)
+    };
+    let moment = write_twice(&cluster, put).await;
+    cluster.namespace.kubectl("delete etcdbackups --all").await;
+    plugin(
+        &cluster.namespace,
+        &format!("roll-back safe --time {moment} --accept-data-loss safe --wait"),
+    )
+    .await;
+    cluster.wait_until_settled().await;
+    assert_eq!(client(&cluster).await.text("key").await.as_deref(), Some("first"));
+    put("third").await;
+    let cluster = restore(
+        delete(cluster).await,
+        Image::Taffrail,
+        spec(),
+        "often",
+        json!({"time": moment.to_string()}),
+    )
+    .await;
+    assert_eq!(client(&cluster).await.text("key").await.as_deref(), Some("first"));
+}
+
+/// The cluster of stock etcd only serves as an etcd with mTLS and a password.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_external_etcd_is_recorded_and_verified_without_a_write() {
+    let namespace = Namespace::with_operator().await;
+    namespace.apply_secret("root", json!({"password": "secret"})).await;
+    let spec = json!({"replicas": 1, "auth": {"enabled": true, "rootSecretRef": {"name": "root"}}});
+    let cluster = Cluster::start(namespace, Image::Stock, spec).await;
+    cluster
+        .wait_until("authentication is enabled", |status| status.auth_enabled)
+        .await;
+    let (namespace, bucket) = (&cluster.namespace, Bucket::start(&cluster.namespace).await);
+    let external = json!({"endpoints": [format!("https://safe-client.{}.svc:2379", namespace.name())], "image": taffrail_e2e_kubernetes::images::stock_etcd(),
+                          "clientSecretRef": {"name": "safe-client"}, "rootSecretRef": {"name": "root"}});
+    let template = json!({"clusterRef": {"kind": "ExternalEtcd", "name": "outside"}, "target": bucket.target()});
+    for (kind, spec) in [
+        ("ExternalEtcd", external),
+        (
+            "EtcdBackupSchedule",
+            json!({"schedule": "@yearly", "recordChanges": {}, "template": template}),
+        ),
+    ] {
+        namespace.apply(&json!({"apiVersion": "etcd.taffrail.dev/v1alpha1", "kind": kind, "metadata": {"name": "outside"}, "spec": spec}).to_string()).await;
+    }
+    assert!(
+        plugin(namespace, "backup outside --verify --wait")
+            .await
+            .contains("verified")
+    );
+    namespace
+        .kubectl("wait etcdbackupschedule/outside --for=condition=ChangesRecorded --timeout=5m")
+        .await;
+    let written = cluster.etcdctl("--user=root:secret put key value -w json").await;
+    assert!(
+        written.contains("\"revision\":2,"),
+        "this is the first write: {written}"
+    );
+    wait_until_stored(&cluster, 2).await;
+    assert!(bucket.plugin("backups", "", &[]).await.contains(" 1-2 "));
+    let status = plugin(namespace, "status outside").await;
+    assert!(
+        status.starts_with("ExternalEtcd") && status.contains("1/1 ready"),
+        "{status}"
+    );
+}

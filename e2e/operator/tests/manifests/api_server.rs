@@ -117,6 +117,7 @@ pub fn object(kind: &str, name: &str, yaml: &str) -> Value {
         "EtcdRollback" => {
             json!({"clusterRef": {"name": "a"}, "backupName": "b", "acceptDataLoss": {"clusterUid": "u"}})
         }
+        "ExternalEtcd" => json!({"endpoints": ["http://a:2379"]}),
         "EtcdUser" => json!({"clusterRef": {"name": "a"}, "noPassword": true}),
         "EtcdBackupSchedule" => json!({"schedule": "@daily", "template": backup}),
         _ => json!({}),

@@ -105,5 +105,5 @@ fn is_from_kubernetes(field: &str, name: &str) -> bool {
         "tolerations",
         "topologySpreadConstraints",
     ];
-    (field == "spec.podTemplate" || field.ends_with(".pod")) && names.contains(&name)
+    (field == "spec" || field == "spec.podTemplate" || field.ends_with(".pod")) && names.contains(&name)
 }

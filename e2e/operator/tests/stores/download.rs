@@ -13,7 +13,7 @@ use crate::{CHANGES, Scene, restored};
 const IDENTITY: &str = "AGE-SECRET-KEY-1QURSWPC8QURSWPC8QURSWPC8QURSWPC8QURSWPC8QURSWPC8QURSKMP32K";
 
 impl Scene {
-    async fn encrypted(program: &Path) -> Self {
+    pub async fn encrypted(program: &Path) -> Self {
         let mut scene = Self::new().await;
         scene.member = Member::builder().program(program).start().await;
         scene.target = json!({"volume": {"claimName": "backups"}});
@@ -24,6 +24,55 @@ impl Scene {
         )
         .unwrap();
         scene
+    }
+
+    /// Passes the store's credentials in the variables of its cloud.
+    pub fn assert_downloads_by_url(&self, revision: i64) {
+        let (kind, store) = self.target.as_object().unwrap().iter().next().unwrap();
+        let field = |name: &str| store[name].as_str().unwrap_or_default().to_owned();
+        let secret = |name: &str| fs::read_to_string(self.mount_paths.credentials.join(name)).unwrap_or_default();
+        let (root, variables) = match kind.as_str() {
+            "s3" => (
+                format!("s3://{}", field("bucket")),
+                vec![
+                    ("AWS_ENDPOINT_URL", field("endpoint")),
+                    ("AWS_ACCESS_KEY_ID", secret("accessKeyId")),
+                    ("AWS_SECRET_ACCESS_KEY", secret("secretAccessKey")),
+                ],
+            ),
+            "gcs" => (
+                format!("gs://{}", field("bucket")),
+                vec![(
+                    "GOOGLE_APPLICATION_CREDENTIALS",
+                    self.mount_paths
+                        .credentials
+                        .join("credentials.json")
+                        .display()
+                        .to_string(),
+                )],
+            ),
+            "azure" => (
+                format!("azure://{}/{}", field("account"), field("container")),
+                vec![
+                    ("AZURE_STORAGE_ENDPOINT", field("endpoint")),
+                    ("AZURE_STORAGE_ACCOUNT_KEY", secret("accountKey")),
+                    ("AZURE_STORAGE_SAS_TOKEN", secret("sasToken")),
+                ],
+            ),
+            _ => (self.mount_paths.volume.display().to_string(), Vec::new()),
+        };
+        let mut plugin = std::process::Command::new(program::plugin());
+        plugin.envs(variables.into_iter().filter(|(_, value)| !value.is_empty()));
+        let output = plugin
+            .arg("download")
+            .arg(format!("{root}/{}", crate::PREFIX))
+            .arg(self.root.path().join("by-url.db"))
+            .output()
+            .unwrap();
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains(&format!("saved revision {revision} ")),
+            "{output:?}"
+        );
     }
 
     fn identity(&self) -> PathBuf {
@@ -39,7 +88,7 @@ impl Scene {
     }
 
     /// Returns the file, or the output of the failure.
-    fn download(&self, args: &[&str]) -> Result<PathBuf, String> {
+    pub fn download(&self, args: &[&str]) -> Result<PathBuf, String> {
         let dir = tempfile::tempdir_in(&self.root).unwrap().keep();
         let (file, identity) = (dir.join("then.db"), self.identity());
         let exit = self.plugin(
@@ -56,7 +105,7 @@ impl Scene {
         if is_saved { Ok(file) } else { Err(exit.log) }
     }
 
-    async fn assert_downloads(&self, args: &[&str], revision: i64) {
+    pub async fn assert_downloads(&self, args: &[&str], revision: i64) {
         let member = restored(&self.download(args).unwrap()).await;
         assert_eq!(member.revision().await, revision, "{args:?}");
         assert_eq!(member.hash_kv(0).await.hash, self.member.hash_kv(revision).await.hash);
@@ -147,4 +196,19 @@ async fn each_release_of_etcd_starts_on_a_download_of_its_own_data() {
             "{etcd:?}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wrong_key_names_the_nearest_backup_that_it_reads() {
+    const OTHER: &str = "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX";
+    let scene = Scene::encrypted(program::taffrail()).await;
+    scene.take(1).await;
+    fs::write(scene.identity(), OTHER).unwrap();
+    let refusal = scene.download(&[]).unwrap_err();
+    assert!(refusal.contains("read none"), "{refusal}");
+    scene.member.put(crate::put("rotated", "")).await;
+    scene.take(2).await;
+    fs::write(scene.identity(), IDENTITY).unwrap();
+    let refusal = scene.download(&[]).unwrap_err();
+    assert!(refusal.contains("or revision 1,"), "{refusal}");
 }

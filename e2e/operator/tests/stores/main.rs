@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod download;
+mod external;
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -154,6 +155,23 @@ impl Scene {
         self.work(check.clone()).await.unwrap();
         check["artifact"]["keys"] = json!(artifact.keys + 1);
         self.work(check).await.unwrap_err();
+        let listing =
+            json!({"do": "prune", "folder": "shop/demo/nightly", "schedule": "shop/nightly", "clusterUid": "1"});
+        let Ok(Outcome::Pruned {
+            recoverable: Some(listed),
+            count: 0,
+            ..
+        }) = self.work(listing).await
+        else {
+            unreachable!()
+        };
+        assert!(
+            listed
+                .ranges
+                .iter()
+                .all(|range| range.until_revision < artifact.revision),
+            "the store knows the verdict: {listed:?}"
+        );
     }
 }
 
@@ -181,6 +199,7 @@ async fn backups_and_changes_are_stored_restored_and_pruned() {
         matches!(&chosen, Outcome::Fetched { artifact: Some(backup), .. } if *backup == small),
         "{chosen:?}"
     );
+    scene.assert_downloads_by_url(large.revision);
     let found = scene.work(json!({"do": "lookup", "key": small.key})).await;
     assert_eq!(
         found,

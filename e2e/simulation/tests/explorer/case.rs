@@ -5,6 +5,7 @@
 
 use serde_json::{Value, json};
 
+use crate::backups::generate as backups;
 use crate::world::Random;
 
 /// Every image, flag, label value and class that cannot work has this in its name.
@@ -80,6 +81,7 @@ pub enum Event {
     RestoreObjects,
     /// Nodes, the network and the API server work again.
     EndOutages,
+    Backups(crate::backups::BackupEvent),
 }
 
 /// Generates an event of one kind.
@@ -101,6 +103,23 @@ pub const ALL_KINDS: &[Kind] = &[
     api_fault,
     |random, _| Event::DeleteSecret(random.below(8)),
     |random, _| Event::Replace(target(random)),
+    |random, _| random.pick([Event::RestoreObjects, Event::RestartOperator]),
+];
+
+/// Schedules make a run several times slower, so they have a search of their own.
+pub const BACKUP_KINDS: &[Kind] = &[
+    backups,
+    backups,
+    backups,
+    backups,
+    backups,
+    backups,
+    backups,
+    scale,
+    git,
+    pod_fault,
+    node_fault,
+    api_fault,
     |random, _| random.pick([Event::RestoreObjects, Event::RestartOperator]),
 ];
 

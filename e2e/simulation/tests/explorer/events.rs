@@ -53,6 +53,7 @@ impl Simulation {
                 .world
                 .control(|controls| controls.operator_cut_off = Some(Cut::Dropped)),
             Event::RestoreObjects => restore_objects(&self.world),
+            Event::Backups(event) => self.apply_backup_event(*event).await?,
             Event::EndOutages => end_outages(&self.world),
         }
         Ok(())

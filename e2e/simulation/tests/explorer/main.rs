@@ -1,6 +1,7 @@
 //! The explorer: searches random sequences of faults and changes for one in which the operator loses data, takes away a
 //! quorum, gets stuck or reports a wrong status. docs/explorer.md describes how to run it.
 
+mod backups;
 mod case;
 mod events;
 mod kubectl;
@@ -34,4 +35,17 @@ fn seeds_that_once_failed_pass() {
         PRODUCTION,
         |_| {},
     ));
+}
+
+#[test]
+#[ignore = "slow"]
+fn random_backup_events_violate_no_oracle() {
+    let mut rollbacks = 0;
+    run(search(seeds(0..8), case::BACKUP_KINDS, PRODUCTION, |trace| {
+        rollbacks += trace.matches("--history").count()
+    }));
+    assert!(
+        rollbacks > 0 || std::env::var_os("EXPLORER_SEED").is_some(),
+        "no schedule has reported a range"
+    );
 }

@@ -13,6 +13,8 @@ pub enum Oracle {
     Availability,
     Liveness,
     Honesty,
+    /// Every moment that a schedule reports as recoverable can be restored.
+    Recoverability,
     /// Neither the operator nor the simulation panics.
     Panic,
 }

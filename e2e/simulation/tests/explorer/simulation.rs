@@ -35,7 +35,13 @@ pub struct Subject {
 
 pub const PRODUCTION: Subject = Subject {
     reconcile: |_| production(),
-    oracles: &[Oracle::Safety, Oracle::Availability, Oracle::Liveness, Oracle::Honesty],
+    oracles: &[
+        Oracle::Safety,
+        Oracle::Availability,
+        Oracle::Liveness,
+        Oracle::Honesty,
+        Oracle::Recoverability,
+    ],
 };
 
 pub struct Outcome {
@@ -123,7 +129,10 @@ impl Simulation {
         self.world.tick();
         let safety = self.safety.check(&self.world.state(), &mut self.consent);
         self.trace.collect(&self.world);
-        let mut violations = [safety, availability, honesty].into_iter().filter_map(Result::err);
+        let recoverability = crate::backups::check(&self.world.state());
+        let mut violations = [safety, availability, honesty, recoverability]
+            .into_iter()
+            .filter_map(Result::err);
         let violation = violations.find(|violation| self.subject.oracles.contains(&violation.oracle));
         violation.map_or(Ok(()), Err)
     }

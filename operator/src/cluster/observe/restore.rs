@@ -4,8 +4,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use taffrail_crds::{
-    Artifact, BACKUP_OF, BackupPhase, BackupPod, EtcdBackup, EtcdBackupSchedule, PointInTime, Restore, RestoreFolder,
-    RestoreObject, RestorePhase, RestoreSource, RestoreStatus, SCHEDULE,
+    Artifact, BACKUP_OF, BackupPhase, BackupPod, EtcdBackup, EtcdBackupSchedule, EtcdRollback, PointInTime, Restore,
+    RestoreFolder, RestoreObject, RestorePhase, RestoreSource, RestoreStatus, SCHEDULE, SourceRef,
 };
 
 use super::{Observed, backup_check};
@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::kube::owner::is_owned_by;
 use crate::problem::Problem;
 use crate::state::context::Context;
-use crate::work::backup::schedule_folder;
+use crate::work::backup::{schedule_folder, stored_as};
 use crate::work::needs;
 use crate::work::restore::restore_name;
 
@@ -74,6 +74,9 @@ async fn choose(context: &Context, observed: &Observed) -> Result<Result<Restore
     let how = declared(observed);
     let how = how.as_ref();
     let source = match (observed.confirmed_rollback(), how) {
+        (Some(request), _) if request.spec.schedule_name.is_some() => {
+            return rollback_from_store(context, observed, request).await;
+        }
         (Some(request), _) => RestoreSource {
             backup_name: Some(request.spec.backup_name.clone()),
             ..RestoreSource::default()
@@ -100,11 +103,30 @@ async fn choose(context: &Context, observed: &Observed) -> Result<Result<Restore
             let backups = api.list(&of_schedule).await?.items;
             let until = how.and_then(|restore| restore.until.as_ref());
             let schedules: Api<EtcdBackupSchedule> = Api::namespaced(context.client.clone(), &observed.names.namespace);
-            // The store does not know which backups failed their verification, so EtcdBackups take precedence.
-            if !backups.iter().any(|backup| is_stored_before(backup, until))
-                && let Some(schedule) = schedules.get_opt(&schedule).await?
-            {
-                return Ok(Ok(of_store(observed, how, &schedule)));
+            let found = schedules.get_opt(&schedule).await?;
+            // The recorder of an ExternalEtcd takes backups that have no EtcdBackup.
+            let is_external = found
+                .as_ref()
+                .is_some_and(|found| found.spec.template.cluster_ref.is_external());
+            let needs_store = is_external || !backups.iter().any(|backup| is_stored_before(backup, until));
+            // A backup that is being looked up or taken may be the one that is meant.
+            let is_awaited = |backup: &&EtcdBackup| {
+                let is_open =
+                    artifact(backup).is_none() && backup.status.as_ref().is_none_or(|status| !status.phase.is_over());
+                let is_running = backup
+                    .status
+                    .as_ref()
+                    .is_some_and(|status| status.phase == BackupPhase::Running);
+                is_open && (stored_as(backup).is_some() || (needs_store && is_running && until.is_none()))
+            };
+            if let Some(awaited) = backups.iter().find(is_awaited) {
+                return Ok(Err(Problem::new(
+                    "BackupPending",
+                    format!("the EtcdBackup {} is not complete yet", awaited.name_any()),
+                )));
+            }
+            if let Some(found) = found.filter(|_| needs_store) {
+                return Ok(Ok(of_store(observed, how, &found)));
             }
             newest(backups, &schedule, until)
         }
@@ -133,28 +155,54 @@ async fn choose(context: &Context, observed: &Observed) -> Result<Result<Restore
             }));
         }
     };
-    let found = found.and_then(|backup| of_this_cluster(observed, backup));
+    let found = found.and_then(|backup| {
+        check_cluster(
+            observed,
+            &format!("EtcdBackup {}", backup.name_any()),
+            &backup.spec.cluster_ref,
+        )
+        .map(|()| backup)
+    });
     Ok(found.map(|backup| of_backup(observed, how, &backup)))
 }
 
-/// Refuses to roll a running cluster back to another cluster's backup, unless the request names that cluster.
-fn of_this_cluster(observed: &Observed, backup: EtcdBackup) -> Result<EtcdBackup, Problem> {
-    let of = backup.spec.cluster_ref.name.clone();
-    let Some(request) = observed.confirmed_rollback() else {
-        return Ok(backup);
+async fn rollback_from_store(
+    context: &Context,
+    observed: &Observed,
+    request: &EtcdRollback,
+) -> Result<Result<RestoreStatus, Problem>, Error> {
+    let name = request.spec.schedule_name.as_deref().unwrap_or_default();
+    let Some(schedule) = observed.api::<EtcdBackupSchedule>(context).get_opt(name).await? else {
+        return Ok(Err(Problem::new(
+            "BackupMissing",
+            format!("the EtcdBackupSchedule {name} does not exist in this namespace"),
+        )));
     };
+    let checked = check_cluster(
+        observed,
+        &format!("EtcdBackupSchedule {name}"),
+        &schedule.spec.template.cluster_ref,
+    );
+    Ok(checked.map(|()| of_store(observed, None, &schedule)))
+}
+
+/// Refuses to roll a running cluster back to another cluster's backup, unless the request names that cluster.
+fn check_cluster(observed: &Observed, what: &str, source: &SourceRef) -> Result<(), Problem> {
+    let Some(request) = observed.confirmed_rollback() else {
+        return Ok(());
+    };
+    let of = source.qualified_name();
     let named = request
         .spec
         .backup_of
         .as_ref()
         .or(observed.cluster.annotations().get(BACKUP_OF));
     if of == observed.names.cluster || named == Some(&of) {
-        return Ok(backup);
+        return Ok(());
     }
     let message = format!(
-        "the EtcdBackup {} belongs to the cluster {of}. To use it nevertheless, set spec.backupOf of the \
-        EtcdRollback, or the cluster's annotation {BACKUP_OF}={of}",
-        backup.name_any()
+        "the {what} belongs to the cluster {of}. To use it nevertheless, set spec.backupOf of the \
+        EtcdRollback, or the cluster's annotation {BACKUP_OF}={of}"
     );
     Err(Problem::new("BackupOfOtherCluster", message))
 }
@@ -251,7 +299,9 @@ fn of_store(observed: &Observed, how: Option<&Restore>, schedule: &EtcdBackupSch
             &template.cluster_ref.name,
             &schedule.name_any(),
         ),
-        history: None,
+        history: observed
+            .confirmed_rollback()
+            .and_then(|request| request.spec.history.clone()),
         encryption: template.encryption.clone(),
     };
     RestoreStatus {

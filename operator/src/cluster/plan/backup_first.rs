@@ -58,7 +58,7 @@ pub fn hold_back(observed: &Observed, desired: &DesiredState, plan: &Plan) -> Op
     }
     let own_schedule = observed.upgrade_schedule.as_ref();
     Some(
-        match own_schedule.filter(|one| one.spec.template.cluster_ref.name == observed.names.cluster) {
+        match own_schedule.filter(|one| one.spec.template.cluster_ref.cluster_name() == observed.names.cluster) {
             Some(schedule) => {
                 let why = format!("creating the backup {name} before the upgrade");
                 Plan::new(

@@ -34,8 +34,14 @@ pub fn restore_first_volume(observed: &Observed, desired: &DesiredState) -> Opti
             new_attempt(observed, restore).unwrap_or_else(|| Plan::blocked(Phase::Restoring, failure_text(restore))),
         );
     }
+    // Once a volume has the data, a newer choice would only make the status wrong.
+    let is_restored = observed
+        .members
+        .iter()
+        .any(|member| member.record.spec.restored_from.is_some());
     if restore.failures > 0
         && observed.restore_pod.is_none()
+        && !is_restored
         && let Some(plan) = new_attempt(observed, restore)
     {
         return Some(plan);

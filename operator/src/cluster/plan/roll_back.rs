@@ -55,7 +55,7 @@ fn start(observed: &Observed) -> Option<Plan> {
         BackupCheck::Running | BackupCheck::Failed { .. } => return None,
     }
     let step = first_step(observed, request, RollBackPhase::Stopping, chosen.clone());
-    let why = format!("rolling the cluster back to {}", request.spec.backup_name);
+    let why = format!("rolling the cluster back to {}", request.spec.source());
     Some(Plan::new(Phase::Restoring, step, why))
 }
 
@@ -63,7 +63,7 @@ fn start(observed: &Observed) -> Option<Plan> {
 pub fn first_step(observed: &Observed, request: &EtcdRollback, phase: RollBackPhase, chosen: RestoreStatus) -> Step {
     let roll_back = RollBackStatus {
         phase,
-        to: request.spec.backup_name.clone(),
+        to: request.spec.source(),
         object_uid: request.uid(),
         until: request.spec.until.as_ref().map(ToString::to_string),
         request: request.annotations().get(ROLL_BACK_REQUEST).cloned(),

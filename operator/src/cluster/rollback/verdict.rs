@@ -92,12 +92,7 @@ pub fn seen_with(observed: &Observed, requests: &[EtcdRollback]) -> Vec<SeenRoll
 
 fn hash(request: &EtcdRollback) -> String {
     let spec = &request.spec;
-    let identity = (
-        request.name_any(),
-        &spec.accept_data_loss,
-        &spec.backup_name,
-        &spec.until,
-    );
+    let identity = (request.name_any(), &spec.accept_data_loss, &spec.source(), &spec.until);
     short_hash(&serde_json::to_vec(&identity).unwrap_or_default())
 }
 
@@ -185,7 +180,7 @@ fn why_not_startable(observed: &Observed, request: &EtcdRollback) -> Option<Verd
 
 /// Returns the state of the request that started last.
 fn progress(observed: &Observed, request: &EtcdRollback) -> Verdict {
-    let (name, backup) = (&observed.names.cluster, &request.spec.backup_name);
+    let (name, backup) = (&observed.names.cluster, &request.spec.source());
     let status = observed.cluster.status.clone().unwrap_or_default();
     let are_old_members_gone = observed
         .last_rollback()

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
-use taffrail_crds::{BACKED_UP, BackupPhase, BackupSummary, EtcdBackup, EtcdBackupSchedule, EtcdCluster};
+use taffrail_crds::{BACKED_UP, BackupPhase, BackupSummary, EtcdBackup, EtcdBackupSchedule, EtcdCluster, SourceRef};
 
 use super::change;
 use crate::cron::Timetable;
@@ -16,11 +16,38 @@ use crate::work::backup::requested_at;
 /// Computes the summary and writes it if it changed. Does nothing if the cluster was deleted. Fails with code 409 if the
 /// cluster's status has changed in the meantime.
 pub async fn refresh(context: &Context, namespace: &str, cluster: &str) -> Result<(), Error> {
-    let client = &context.client;
-    let clusters = Api::<EtcdCluster>::namespaced(client.clone(), namespace);
+    // An ExternalEtcd has no such name. Its own controller updates its summary.
+    if cluster.is_empty() {
+        return Ok(());
+    }
+    let clusters = Api::<EtcdCluster>::namespaced(context.client.clone(), namespace);
     let Some(found) = clusters.get_opt(cluster).await? else {
         return Ok(());
     };
+    let before = found.status.as_ref().and_then(|status| status.backup.as_ref());
+    let now = observe(
+        context,
+        namespace,
+        &SourceRef::cluster(cluster),
+        found.spec.replicas == 0,
+        before,
+    )
+    .await?;
+    if before == now.as_ref() {
+        return Ok(());
+    }
+    change(context, &found, |status| status.backup = now).await.map(drop)
+}
+
+/// Computes the summary, and updates the metrics.
+pub async fn observe(
+    context: &Context,
+    namespace: &str,
+    source: &SourceRef,
+    is_hibernated: bool,
+    before: Option<&BackupSummary>,
+) -> Result<Option<BackupSummary>, Error> {
+    let (client, cluster) = (&context.client, &source.name);
     // A namespace may have a thousand clusters, so those of the others are not read.
     let (mut backups, mut schedules) = (Vec::new(), Vec::<EtcdBackupSchedule>::new());
     for labels in [format!("{BACKED_UP}={cluster}"), format!("!{BACKED_UP}")] {
@@ -31,22 +58,18 @@ pub async fn refresh(context: &Context, namespace: &str, cluster: &str) -> Resul
     for name in neighbours.schedules_of.get(cluster).into_iter().flatten() {
         schedules.extend(Api::namespaced(client.clone(), namespace).get_opt(name).await?);
     }
-    backups.retain(|one| one.spec.cluster_ref.name == cluster);
-    schedules.retain(|one| one.spec.template.cluster_ref.name == cluster);
+    backups.retain(|one| one.spec.cluster_ref == *source);
+    schedules.retain(|one| one.spec.template.cluster_ref == *source);
     // No backup of a hibernated cluster is due.
     for schedule in &mut schedules {
-        schedule.spec.suspend |= found.spec.replicas == 0;
+        schedule.spec.suspend |= is_hibernated;
     }
-    let before = found.status.as_ref().and_then(|status| status.backup.clone());
-    let now = summary(&backups, &schedules, before.as_ref(), context.now());
+    let now = summary(&backups, &schedules, before, context.now());
     context
         .outlets
         .metrics
-        .set_backups(namespace, cluster, &figures(&backups, now.as_ref()));
-    if before == now {
-        return Ok(());
-    }
-    change(context, &found, |status| status.backup = now).await.map(drop)
+        .set_backups(namespace, &source.qualified_name(), &figures(&backups, now.as_ref()));
+    Ok(now)
 }
 
 fn phase(backup: &EtcdBackup) -> BackupPhase {

@@ -14,6 +14,7 @@ use crate::{Reason, WorkFailure};
 
 /// Maximum number of alternatives in a message.
 const NAMED_MAX: usize = 5;
+const CHOOSE: &str = "Choose one with --history, source.folder.history, or history in an EtcdRollback";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wanted {
@@ -37,7 +38,7 @@ impl Wanted {
     }
 
     /// Returns how far `moment` lies after the wanted one. It is negative for earlier ones.
-    fn distance(self, moment: Moment) -> i128 {
+    pub(crate) fn distance(self, moment: Moment) -> i128 {
         match self {
             Self::Revision(revision) => i128::from(moment.revision) - i128::from(revision),
             Self::Time(time) => moment.time.as_nanosecond() - time.as_nanosecond(),
@@ -69,16 +70,23 @@ impl Catalog {
 
     pub fn choose(&self, wanted: Wanted) -> Result<Choice<'_>, WorkFailure> {
         self.check_one_folder()?;
-        let Some(newest) = self.histories.last().filter(|_| self.ranges().next().is_some()) else {
+        if self.ranges().next().is_none() {
             let message = format!(
                 "there is no complete backup in the folder: check its path{}",
                 self.damage()
             );
             return Err(WorkFailure::new(Reason::BackupMissing, message));
-        };
-        let candidates: Vec<(&History, &RestorableRange)> = match wanted {
+        }
+        let mut candidates: Vec<(&History, &RestorableRange)> = match wanted {
             Wanted::Latest | Wanted::NewestBackup => {
-                check_one_history(self.histories.iter().filter(|history| history.end.time >= newest.begin))?;
+                let newest = self.newest_history(wanted)?;
+                if let Some(earlier) = self.histories.iter().rfind(|earlier| newest.lacks_data_of(earlier)) {
+                    let message = format!(
+                        "the cluster seems to have started empty in its newest history, after one with more data: {}. {CHOOSE}",
+                        describe([earlier, newest].into_iter())
+                    );
+                    return Err(WorkFailure::new(Reason::BackupAmbiguous, message));
+                }
                 let last = newest
                     .ranges
                     .last()
@@ -90,6 +98,14 @@ impl Catalog {
                 .filter(|(_, range)| wanted.distance(range.from) <= 0 && wanted.distance(range.until) >= 0)
                 .collect(),
         };
+        // A backup that was taken during a recording of the same cluster is no alternative to it.
+        if let [first, second] = candidates[..] {
+            let is_inside = |(alone, backup): (&History, &RestorableRange),
+                             (recorded, range): (&History, &RestorableRange)| {
+                alone.stands_beside(recorded) && (range.from.time..=range.until.time).contains(&backup.from.time)
+            };
+            candidates.retain(|candidate| !is_inside(*candidate, first) && !is_inside(*candidate, second));
+        }
         check_one_history(candidates.iter().map(|(history, _)| *history))?;
         let choice = candidates.last().and_then(|&(history, range)| {
             let base = range.backups.iter().rfind(|base| wanted.distance(base.from) <= 0)?;
@@ -102,7 +118,37 @@ impl Catalog {
         choice.ok_or_else(|| self.not_restorable(wanted))
     }
 
-    fn ranges(&self) -> impl Iterator<Item = (&History, &RestorableRange)> {
+    /// Returns the history with the newest data. The catalog must not be empty.
+    fn newest_history(&self, wanted: Wanted) -> Result<&History, WorkFailure> {
+        let is_alone = |history: &&History| {
+            history.started_at().is_none() && self.histories.iter().any(|other| history.stands_beside(other))
+        };
+        let (alone, others): (Vec<&History>, Vec<&History>) = self.histories.iter().partition(is_alone);
+        let newest = others[others.len() - 1];
+        check_one_history(others.into_iter().filter(|history| history.end.time >= newest.begin))?;
+        let Some(alone) = alone.into_iter().max_by_key(|history| history.end.time) else {
+            return Ok(newest);
+        };
+        let last_backup = |history: &History| Some(history.last_backup()?.taken_at.clone());
+        if wanted == Wanted::NewestBackup {
+            return Ok(if last_backup(alone) > last_backup(newest) {
+                alone
+            } else {
+                newest
+            });
+        }
+        if alone.end.time <= newest.end.time {
+            return Ok(newest);
+        }
+        // The last object may have changes from after that backup, because its name only tells when it begins.
+        let last = newest.ranges.last().and_then(|range| range.changes.last());
+        if last.is_some_and(|object| (object.first..object.last).contains(&alone.end.revision)) {
+            check_one_history([newest, alone].into_iter())?;
+        }
+        Ok(alone)
+    }
+
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = (&History, &RestorableRange)> {
         self.histories
             .iter()
             .flat_map(|history| history.ranges.iter().map(move |range| (history, range)))
@@ -183,7 +229,7 @@ fn check_one_history<'a>(histories: impl Iterator<Item = &'a History>) -> Result
         return Ok(());
     }
     let message = format!(
-        "several histories have this moment: {}. Choose one with --history or source.folder.history",
+        "several histories have this moment: {}. {CHOOSE}",
         describe(histories.into_iter())
     );
     Err(WorkFailure::new(Reason::BackupAmbiguous, message))

@@ -42,7 +42,7 @@ pub struct Base {
 #[derive(Debug, Serialize)]
 pub struct History {
     pub folder: String,
-    /// The cluster ID. After a quorum recovery, its time is appended.
+    /// The cluster ID. The time of a quorum recovery is appended, or when the recording of an external etcd began.
     pub id: String,
     /// The oldest and the newest of what is stored, whether or not it can be restored.
     pub begin: Timestamp,
@@ -52,6 +52,33 @@ pub struct History {
 }
 
 impl History {
+    /// Returns the time in its ID, which unlike `begin` does not move when old backups are deleted.
+    pub fn started_at(&self) -> Option<Timestamp> {
+        self.id.split_once('-')?.1.parse().ok()
+    }
+
+    pub(super) fn last_backup(&self) -> Option<&Artifact> {
+        Some(&self.ranges.last()?.backups.last()?.artifact)
+    }
+
+    /// Returns whether the cluster seems to have started empty after losing the data of an earlier history.
+    pub fn lacks_data_of(&self, earlier: &Self) -> bool {
+        let has_shrunk = |(now, before): (&Artifact, &Artifact)| now.revision == 1 || now.keys < before.keys / 2;
+        earlier.begin < self.begin
+            && self.end.revision < earlier.end.revision
+            && self.last_backup().zip(earlier.last_backup()).is_some_and(has_shrunk)
+    }
+
+    /// Returns whether it only collects backups that belong to no recording, although the same cluster has one.
+    pub(super) fn stands_beside(&self, recorded: &Self) -> bool {
+        let mut backups = self.ranges.iter().flat_map(|range| &range.backups);
+        recorded
+            .id
+            .split_once('-')
+            .is_some_and(|(cluster_id, _)| cluster_id == self.id)
+            && backups.all(|base| base.artifact.changes.is_none())
+    }
+
     pub(super) fn new(folder: String, id: String, mut backups: Vec<Artifact>, mut changes: Vec<ChangesName>) -> Self {
         backups.sort_by(|left, right| (&left.taken_at, &left.key).cmp(&(&right.taken_at, &right.key)));
         ChangesName::sort(&mut changes);
@@ -61,9 +88,11 @@ impl History {
             .iter()
             .filter_map(|backup| backup.taken_at.parse().ok())
             .chain(changes.iter().map(|object| object.since));
+        // Backups that stand alone may come from before a restore by hand, and then have higher revisions than the newest.
         let revisions = backups
-            .iter()
+            .last()
             .map(|backup| backup.revision)
+            .into_iter()
             .chain(changes.last().map(|object| object.last));
         Self {
             folder,

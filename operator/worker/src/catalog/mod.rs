@@ -14,9 +14,9 @@ use std::collections::BTreeMap;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 use taffrail_changes::ChangesName;
-use taffrail_crds::Artifact;
+use taffrail_crds::{Artifact, Recoverable, RecoverableRange};
 
-use crate::manifest::{ENDING, MANIFEST_BYTES_MAX, Manifest};
+use crate::manifest::{ENDING, MANIFEST_BYTES_MAX, Manifest, UNUSABLE_ENDING};
 use crate::store::{BackupStore, Listed};
 use crate::{Reason, WorkFailure};
 
@@ -25,6 +25,8 @@ pub use history::{History, Moment, RestorableRange};
 
 /// Manifests that are read at the same time.
 const READS_MAX: usize = 8;
+/// Ranges in a status. They must fit into a termination message.
+const REPORTED_RANGES_MAX: usize = 8;
 
 #[derive(Debug, Default, Serialize)]
 pub struct Catalog {
@@ -57,7 +59,28 @@ impl Catalog {
         Ok(catalog)
     }
 
-    fn new(listed: &[Listed], manifests: Vec<StoredManifest<'_>>) -> Self {
+    /// Returns the oldest range and the newest ones, for the status of a schedule.
+    pub fn recoverable(&self, now: jiff::Timestamp) -> Recoverable {
+        let mut all: Vec<(&History, &RestorableRange)> = self.ranges().collect();
+        all.sort_by_key(|(_, range)| range.until.time);
+        let omitted = all.len().saturating_sub(REPORTED_RANGES_MAX);
+        let shown = all.iter().take(1).chain(all.iter().skip(1 + omitted));
+        let ranges = shown.map(|(history, range)| RecoverableRange {
+            history: history.id.clone(),
+            from: range.from.time.to_string(),
+            until: range.until.time.to_string(),
+            from_revision: range.from.revision,
+            until_revision: range.until.revision,
+        });
+        Recoverable {
+            listed_at: now.to_string(),
+            ranges: ranges.collect(),
+            omitted: omitted.try_into().unwrap_or(u32::MAX),
+        }
+    }
+
+    /// Builds the catalog from a listing and its manifests. Pure.
+    pub fn new(listed: &[Listed], manifests: Vec<StoredManifest<'_>>) -> Self {
         let sizes: BTreeMap<&str, u64> = listed
             .iter()
             .map(|object| (object.key.as_str(), object.bytes))
@@ -66,6 +89,9 @@ impl Catalog {
         let mut damaged = BTreeMap::new();
         for (key, manifest) in manifests {
             match manifest.and_then(|manifest| located(manifest.artifact, key, sizes.get(key).copied())) {
+                Ok(_) if sizes.contains_key(format!("{key}{UNUSABLE_ENDING}").as_str()) => {
+                    damaged.insert(key.to_owned(), "it failed its verification".into());
+                }
                 Ok(backup) => {
                     let id = backup
                         .changes
@@ -93,7 +119,7 @@ impl Catalog {
 }
 
 /// The key of a backup, and its manifest or why that is unreadable.
-pub(crate) type StoredManifest<'a> = (&'a str, Result<Manifest, String>);
+pub type StoredManifest<'a> = (&'a str, Result<Manifest, String>);
 
 /// Reads the manifests among these keys.
 pub(crate) async fn read_manifests<'a>(

@@ -155,3 +155,48 @@ fn a_lost_backup_is_replaced_only_if_changes_lead_past_it() {
     bucket.changes("a", (11, 20), 1).changes("a", (21, 22), 6);
     assert_eq!(bucket.choose(Wanted::Latest), Ok(10));
 }
+
+#[test]
+fn a_cluster_that_started_empty_does_not_hide_its_predecessor() {
+    for (revision, keys, expected) in [
+        (1, 0, Err(Reason::BackupAmbiguous)),
+        (200, 190, Err(Reason::BackupAmbiguous)),
+        (4000, 900, Ok(4000)),
+        (1_000_000_200, 190, Ok(1_000_000_200)),
+    ] {
+        let mut bucket = Bucket::default();
+        bucket.backup("a", 5000, 0).backup("b", revision, 5);
+        (bucket.backups[0].keys, bucket.backups[1].keys) = (1000, keys);
+        assert_eq!(bucket.choose(Wanted::Latest), expected);
+    }
+}
+
+#[test]
+fn a_backup_without_a_history_counts_only_after_the_recording() {
+    const RECORDED: &str = "c1-20270115T080000.000Z";
+    for (revision, minute, expected) in [
+        (15, 3, Ok(10)),
+        (40, 7, Ok(40)),
+        (12, 7, Ok(12)),
+        (25, 7, Err(Reason::BackupAmbiguous)),
+    ] {
+        let mut bucket = Bucket::default();
+        bucket
+            .backup(RECORDED, 10, 0)
+            .changes(RECORDED, (11, 20), 1)
+            .changes(RECORDED, (21, 30), 6)
+            .backup("", revision, minute);
+        (bucket.backups[1].changes, bucket.backups[1].cluster_id) = (None, "c1".into());
+        assert_eq!(bucket.choose(Wanted::Latest), expected);
+        assert_eq!(bucket.choose(Wanted::Revision(15)), Ok(10));
+    }
+}
+
+#[test]
+fn a_backup_that_failed_its_verification_is_not_chosen() {
+    let mut bucket = Bucket::default();
+    bucket.backup("a", 10, 0).backup("a", 20, 5).changes("a", (11, 22), 6);
+    assert_eq!(bucket.choose(Wanted::Latest), Ok(20));
+    bucket.keys.push(format!("{}{UNUSABLE_ENDING}", bucket.backups[1].key));
+    assert_eq!(bucket.choose(Wanted::Latest), Ok(10));
+}

@@ -4,12 +4,14 @@
 //! object is only deleted after another one with the same revisions was stored. The name of an object shows which revisions
 //! it contains, so no index is needed.
 
+mod external;
 mod fetch;
 mod prune;
 mod record;
 mod status;
 mod upload;
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,14 +42,20 @@ pub async fn store(
     stop: Stop,
 ) -> Result<Outcome, WorkFailure> {
     let status = SharedStatus::default();
-    let storing = async {
-        loop {
-            let Err(failure) = upload::follow_recorder(request, mount_paths, progress.clone(), &status).await;
-            tracing::warn!(%failure, "cannot store changes, will try again");
-            status.lock().error = Some(failure.message);
-            sleep(RETRY_PAUSE).await;
-        }
-    };
+    if let Some(base) = &request.base {
+        let recorder = external::ExternalRecorder {
+            request,
+            base,
+            mount_paths,
+            progress,
+            status: &status,
+            stop,
+        };
+        return tokio::select! {
+            failure = status.serve(request.status_port) => Err(failure),
+            stopped = recorder.run() => stopped.map(|()| Outcome::ChangesStored),
+        };
+    }
     let recording = async {
         while let Err(failure) = record::record(request, mount_paths, &status, stop.clone()).await {
             tracing::warn!(%failure, "cannot record changes, will try again");
@@ -59,16 +67,30 @@ pub async fn store(
         }
         // The cluster may be deleted together with this pod.
         let last = last_revision(&upload::local_files(request)?);
-        while status.lock().revision < last {
+        while status.lock().changes.revision < last {
             sleep(POLL_INTERVAL).await;
         }
         Ok(Outcome::ChangesStored)
     };
     tokio::select! {
-        never = storing => never,
+        never = keep_storing(request, mount_paths, progress, &status) => match never {},
         never = status.check(&request.cluster, mount_paths) => match never {},
         failure = status.serve(request.status_port) => Err(failure),
         stopped = recording => stopped,
+    }
+}
+
+async fn keep_storing(
+    request: &StoreChanges,
+    mount_paths: &MountPaths,
+    progress: Arc<TransferProgress>,
+    status: &SharedStatus,
+) -> Infallible {
+    loop {
+        let Err(failure) = upload::follow_recorder(request, mount_paths, progress.clone(), status).await;
+        tracing::warn!(%failure, "cannot store changes, will try again");
+        status.lock().changes.error = Some(failure.message);
+        sleep(RETRY_PAUSE).await;
     }
 }
 

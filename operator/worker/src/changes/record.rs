@@ -44,13 +44,6 @@ pub async fn record(
             () = stop_requested(stop.clone()) => return Ok(()),
         },
     };
-    let failure = |error: anyhow::Error| WorkFailure::new(Reason::Failed, format!("{error:#}"));
-    let recording = recording(request, after_revision).map_err(failure)?;
-    let cluster = Arc::new(client(&request.cluster.url, mount_paths)?);
-    // On a thread of its own, neither its fsyncs nor the compression of uploads delay the other. It ends with this call.
-    let (_alive, left) = oneshot::channel::<()>();
-    let ended = futures::future::select(Box::pin(stop_requested(stop)), left);
-    let recorder = tokio::task::spawn_blocking(move || Handle::current().block_on(recording.run(cluster, ended)));
     let recovered = async {
         sleep(RECOVERED_AFTER).await;
         status.set_recording_error(None);
@@ -58,26 +51,48 @@ pub async fn record(
     };
     tokio::select! {
         never = recovered => never,
-        ended = recorder => ended.map_err(Into::into).flatten().map_err(failure),
+        ended = record_after(after_revision, request, mount_paths, stop) => ended,
     }
+}
+
+pub async fn record_after(
+    revision: i64,
+    request: &StoreChanges,
+    mount_paths: &MountPaths,
+    stop: Stop,
+) -> Result<(), WorkFailure> {
+    let failure = |error: anyhow::Error| WorkFailure::new(Reason::Failed, format!("{error:#}"));
+    let recording = recording(request, revision).map_err(failure)?;
+    let cluster = Arc::new(client(request, mount_paths)?);
+    // On a thread of its own, neither its fsyncs nor the compression of uploads delay the other. It ends with this call.
+    let (_alive, left) = oneshot::channel::<()>();
+    let ended = futures::future::select(Box::pin(stop_requested(stop)), left);
+    let recorder = tokio::task::spawn_blocking(move || Handle::current().block_on(recording.run(cluster, ended)));
+    recorder.await.map_err(Into::into).flatten().map_err(failure)
 }
 
 fn recording(request: &StoreChanges, after_revision: i64) -> Result<Recording> {
     let interval: SignedDuration = request.interval.parse().context("invalid interval")?;
     Ok(Recording {
         dir: request.folder.clone().into(),
-        all_members: true,
+        // An external etcd may advertise URLs that pods cannot reach.
+        all_members: request.base.is_none(),
+        ends_at_doubt: request.base.is_some(),
         interval: interval.unsigned_abs(),
         after_revision,
         cluster_id: Some(u64::from_str_radix(&request.cluster_id, 16).context("invalid cluster ID")?),
     })
 }
 
-fn client(url: &str, mount_paths: &MountPaths) -> Result<EtcdClient, WorkFailure> {
-    let user = mount_paths.member_credentials(url)?.user;
+fn client(request: &StoreChanges, mount_paths: &MountPaths) -> Result<EtcdClient, WorkFailure> {
+    let user = mount_paths.member_credentials(&request.cluster.url)?.user;
+    let members = request
+        .base
+        .as_ref()
+        .map_or(std::slice::from_ref(&request.cluster), |base| &base.members);
     let mount_paths = mount_paths.clone();
     let connector = Connector {
-        urls: vec![url.to_owned()],
+        urls: members.iter().map(|member| member.url.clone()).collect(),
         dial: Arc::new(move |url| {
             let (url, mount_paths) = (url.to_owned(), mount_paths.clone());
             Box::pin(async move { dial(&url, &mount_paths).await.map_err(io::Error::other) })
@@ -111,9 +126,16 @@ fn tls_config(tls: &ClientTls) -> Result<ClientConfig> {
     let certificates = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
     let mut authorities = RootCertStore::empty();
     authorities.add_parsable_certificates(certificates(&tls.authorities)?);
-    let key = PrivateKeyDer::from_pem_slice(tls.key.as_bytes())?;
+
     let config = ClientConfig::builder().with_root_certificates(authorities);
-    let mut config = config.with_client_auth_cert(certificates(&tls.certificate)?, key)?;
+    let mut config = if tls.is_anonymous() {
+        config.with_no_client_auth()
+    } else {
+        config.with_client_auth_cert(
+            certificates(&tls.certificate)?,
+            PrivateKeyDer::from_pem_slice(tls.key.as_bytes())?,
+        )?
+    };
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
 }

@@ -9,29 +9,29 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use jiff::Timestamp;
-use taffrail_crds::RecordedChanges;
-use taffrail_etcd_client::{DataError, Endpoint, EtcdSession, MemberClient};
+
+use taffrail_etcd_client::{DataError, EtcdSession, MemberClient};
 use tokio::net::TcpListener;
 use tokio::sync::SetOnce;
 use tokio::time::sleep;
 
 use super::POLL_INTERVAL;
 use crate::mount_paths::MountPaths;
-use crate::request::MemberAddress;
+use crate::request::{MemberAddress, RecorderStatus};
 use crate::{Reason, WorkFailure};
 
-const CALL_MAX: Duration = Duration::from_secs(10);
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+pub const CALL_MAX: Duration = Duration::from_secs(10);
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Clone, Default)]
 pub struct SharedStatus {
-    stored: Arc<Mutex<RecordedChanges>>,
+    stored: Arc<Mutex<RecorderStatus>>,
     recording_error: Arc<Mutex<Option<String>>>,
     /// The last revision in the store when it first answered.
     found: Arc<SetOnce<i64>>,
 }
 
 impl SharedStatus {
-    pub fn lock(&self) -> MutexGuard<'_, RecordedChanges> {
+    pub fn lock(&self) -> MutexGuard<'_, RecorderStatus> {
         self.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -52,7 +52,7 @@ impl SharedStatus {
     fn page(&self) -> String {
         let mut page = self.lock().clone();
         let recording_error = self.recording_error.lock().unwrap_or_else(PoisonError::into_inner);
-        page.error = page.error.or_else(|| recording_error.clone());
+        page.changes.error = page.changes.error.or_else(|| recording_error.clone());
         serde_json::to_string(&page).unwrap_or_default()
     }
 
@@ -81,7 +81,7 @@ impl SharedStatus {
         loop {
             let now = Timestamp::now();
             match self.wait_until_stored(&client, cluster, mount_paths).await {
-                Ok(()) => self.lock().complete_until = Some(now.to_string()),
+                Ok(()) => self.lock().changes.complete_until = Some(now.to_string()),
                 Err(why) => tracing::warn!(why, "cannot compare the stored changes with the cluster"),
             }
             sleep(CHECK_INTERVAL).await;
@@ -96,23 +96,19 @@ impl SharedStatus {
         mount_paths: &MountPaths,
     ) -> Result<(), String> {
         let credentials = mount_paths.member_credentials(&cluster.url);
-        let endpoint = Endpoint {
-            url: cluster.url.clone(),
-            server_name: cluster.server_name.clone(),
-        };
-        let session = EtcdSession::new(&credentials.map_err(|failure| failure.message)?, &[endpoint]);
+        let session = EtcdSession::new(&credentials.map_err(|failure| failure.message)?, &[cluster.endpoint()]);
         let newest = client
             .newest_revision(&session)
             .await
             .map_err(|error| error.to_string())?;
         // A new or restored cluster may have nothing to record.
         let has_history = newest > 1
-            && (self.lock().revision > 0
+            && (self.lock().changes.revision > 0
                 || !matches!(
                     client.check_readable(&session, newest - 1).await,
                     Err(DataError::Compacted)
                 ));
-        while has_history && self.lock().revision < newest {
+        while has_history && self.lock().changes.revision < newest {
             sleep(POLL_INTERVAL).await;
         }
         Ok(())

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use age::pq::Identity;
 use age::secrecy::ExposeSecret;
 use jiff::{SignedDuration, Timestamp};
-use taffrail_crds::{Artifact, BackupTarget, PointInTime, RecordedChanges};
+use taffrail_crds::{Artifact, BackupTarget, PointInTime};
 
 use super::upload::Uploader;
 use super::*;
@@ -76,14 +76,14 @@ async fn merged_changes_replace_the_small_ones() {
     assert!(!scene.local(1, 1).exists() && scene.local(2, 3).exists());
 
     // Another pod goes on. The revisions 4 and 5 were compacted in the meantime.
-    let mut status = RecordedChanges::default();
+    let mut status = crate::request::RecorderStatus::default();
     scene.uploader().await.update(&mut status);
-    assert_eq!(status.revision, 3);
+    assert_eq!(status.changes.revision, 3);
     scene.record(6, 6);
     let mut uploader = scene.uploader().await;
     uploader.store_new_files().await.unwrap();
     uploader.update(&mut status);
-    assert_eq!(status.complete_since.as_deref(), Some("2026-12-22T01:00:06Z"));
+    assert_eq!(status.changes.complete_since.as_deref(), Some("2026-12-22T01:00:06Z"));
 }
 
 #[tokio::test]

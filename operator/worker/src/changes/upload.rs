@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use jiff::Timestamp;
-use taffrail_crds::RecordedChanges;
+
+use taffrail_crds::RecoverableRange;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -20,7 +20,7 @@ use crate::keys::{self, Recipient};
 use crate::mount_paths::MountPaths;
 use crate::pack::{Packed, Packer, ending};
 use crate::progress::TransferProgress;
-use crate::request::StoreChanges;
+use crate::request::{RecorderStatus, StoreChanges};
 use crate::store::{BackupStore, Upload};
 use crate::{Reason, WorkFailure};
 
@@ -52,8 +52,8 @@ pub struct Uploader<'a> {
     /// Objects with revisions that may also be in the local folder.
     stored: Vec<ChangesName>,
     last_revision: i64,
-    /// No revision is missing since this time.
-    complete_since: Option<Timestamp>,
+    /// The changes since the last gap.
+    run: Option<RecoverableRange>,
 }
 
 impl<'a> Uploader<'a> {
@@ -69,7 +69,7 @@ impl<'a> Uploader<'a> {
             recipients: keys::recipients(&request.recipients, &identities)?,
             stored: Vec::new(),
             last_revision: 0,
-            complete_since: None,
+            run: None,
         };
         let mut merged = Vec::new();
         for one in stored(store, &request.key).await? {
@@ -84,17 +84,25 @@ impl<'a> Uploader<'a> {
     }
 
     fn add(&mut self, stored: ChangesName) {
-        if self.complete_since.is_none() || stored.first > self.last_revision + 1 {
-            self.complete_since = Some(stored.since);
+        self.run.take_if(|run| stored.first > run.until_revision + 1);
+        let run = self.run.get_or_insert_with(|| RecoverableRange {
+            history: crate::catalog::split(&self.request.key).1.into(),
+            from: stored.since.to_string(),
+            from_revision: stored.first,
+            ..RecoverableRange::default()
+        });
+        if stored.last > run.until_revision {
+            (run.until, run.until_revision) = (stored.since.to_string(), stored.last);
         }
         self.last_revision = self.last_revision.max(stored.last);
         self.stored.push(stored);
     }
 
-    pub fn update(&self, status: &mut RecordedChanges) {
-        status.revision = self.last_revision;
-        status.complete_since = self.complete_since.map(|time| time.to_string());
-        status.error = None;
+    pub fn update(&self, status: &mut RecorderStatus) {
+        status.changes.revision = self.last_revision;
+        status.changes.complete_since = self.run.as_ref().map(|run| run.from.clone());
+        status.changes.error = None;
+        status.run.clone_from(&self.run);
     }
 
     pub async fn store_new_files(&mut self) -> Result<(), WorkFailure> {

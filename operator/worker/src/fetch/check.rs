@@ -1,4 +1,4 @@
-//! Reads a stored backup and verifies it, without writing anything: before a running cluster is rolled back to it.
+//! Reads a stored backup and verifies it before a running cluster is rolled back to it.
 
 use std::sync::Arc;
 
@@ -23,8 +23,14 @@ pub async fn check(
 
 /// Checks a backup in this store.
 pub async fn within(store: &BackupStore, request: &Fetch, mount_paths: &MountPaths) -> Result<Outcome, WorkFailure> {
+    // The choice from a folder depends on what turns out to be damaged, so this rehearses the download.
+    if request.in_folder.is_some() {
+        return super::from(store, request, mount_paths)
+            .await
+            .map(|_| Outcome::BackupChecked);
+    }
     let identities = keys::identities(&mount_paths.identity, request.identity)?;
-    let artifact = expected(store, request).await?;
+    let artifact = expected(store, &request.key, request.artifact.as_ref()).await?;
     let bytes = size(store, &request.key, artifact.as_ref()).await?;
     let (chunks, keys) = (store.download(&request.key).await?.into_chunks(), identities.clone());
     let (object, summary) = read_blocking(chunks, move |reader| {

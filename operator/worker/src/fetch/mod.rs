@@ -5,6 +5,7 @@
 
 mod check;
 mod folder;
+mod key_search;
 mod moment;
 mod snapshot;
 mod write;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use taffrail_crds::Artifact;
 
-use super::catalog::Wanted;
+use super::catalog::{Wanted, requested_at};
 use super::manifest::{MANIFEST_BYTES_MAX, Manifest};
 use super::mount_paths::MountPaths;
 use super::progress::TransferProgress;
@@ -68,14 +69,21 @@ pub async fn from(store: &BackupStore, request: &Fetch, mount_paths: &MountPaths
     if let Some(selection) = &request.in_folder {
         let wanted = Wanted::until(request.until.as_ref(), Timestamp::now());
         let source = (request.key.as_str(), selection.history.as_deref());
-        let Downloaded { backup, .. } = download(store, source, wanted, &identities, folder).await?;
+        let Downloaded { backup, damaged, .. } = download(store, source, wanted, &identities, folder).await?;
+        // With `until`, an older backup leads to the same data.
+        let skipped = damaged
+            .iter()
+            .rfind(|(key, _)| request.until.is_none() && requested_at(key) > requested_at(&backup.key));
+        let skipped =
+            skipped.map(|(key, why)| format!("the newer backup {key} was left out, because it is unusable: {why}"));
+        let warnings = skipped.into_iter().chain(left_out(store, request, Some(&backup)).await);
         return Ok(Outcome::Fetched {
-            warning: left_out(store, request, Some(&backup)).await,
+            warning: warnings.reduce(|first, second| format!("{first}; {second}")),
             snapshot_bytes: unsigned(backup.snapshot_bytes),
             artifact: Some(backup),
         });
     }
-    let artifact = expected(store, request).await?;
+    let artifact = expected(store, &request.key, request.artifact.as_ref()).await?;
     let bytes = size(store, &request.key, artifact.as_ref()).await?;
     folder::has_room(
         folder,
@@ -116,17 +124,14 @@ pub async fn lookup(
     progress: Arc<TransferProgress>,
 ) -> Result<Outcome, WorkFailure> {
     let store = BackupStore::open(&request.target, mount_paths, progress, request.stall_seconds)?;
-    let Some(manifest) = store
-        .read_small(&Manifest::key_of(&request.key), MANIFEST_BYTES_MAX)
-        .await?
-    else {
+    let Some(artifact) = expected(&store, &request.key, None).await? else {
         let message = format!(
             "this backup was stored as {}, which no longer exists: create an EtcdBackup with another name for a new backup",
             store.uri_of(&request.key)
         );
         return Err(WorkFailure::new(Reason::NotFound, message));
     };
-    let artifact = Manifest::decode(&manifest)?.artifact;
+
     size(&store, &request.key, Some(&artifact)).await?;
     Ok(Outcome::Taken { artifact })
 }
@@ -155,14 +160,14 @@ async fn download_verified(
 }
 
 /// Returns the expected artifact from the manifest and the EtcdBackup's status. Fails if they contradict each other.
-async fn expected(store: &BackupStore, request: &Fetch) -> Result<Option<Artifact>, WorkFailure> {
-    let at = Manifest::key_of(&request.key);
+async fn expected(store: &BackupStore, key: &str, status: Option<&Artifact>) -> Result<Option<Artifact>, WorkFailure> {
+    let at = Manifest::key_of(key);
     let manifest = match store.read_small(&at, MANIFEST_BYTES_MAX).await? {
         Some(text) => Some(Manifest::decode(&text)?.artifact),
         None => None,
     };
-    match (manifest, &request.artifact) {
-        (Some(manifest), _) if manifest.key != request.key => {
+    match (manifest, status) {
+        (Some(manifest), _) if manifest.key != key => {
             Err(mismatch(store, &at, "the manifest belongs to another object"))
         }
         (Some(manifest), Some(status)) if !artifacts_match(&manifest, status) => Err(mismatch(

@@ -65,6 +65,12 @@ pub async fn download(
                 tracing::warn!(key, %failure, "choosing again without this object");
                 damaged.insert(key, failure.message);
             }
+            Err(Failure(key, mut failure)) if failure.reason == Reason::DecryptionFailed && !identities.is_empty() => {
+                if let Ok(advice) = super::key_search::nearest_readable(store, path, wanted, identities, key).await {
+                    failure.message.push_str(&advice);
+                }
+                return Err(failure);
+            }
             Err(Failure(_, failure)) => return Err(failure),
         }
     }

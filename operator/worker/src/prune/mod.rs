@@ -4,13 +4,16 @@
 //! Invariant: objects without a readable manifest are kept, as is the newest complete backup, and files of others are
 //! never touched.
 
+mod scope;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
+use taffrail_crds::{BackupRetention, Recoverable};
 
-use super::catalog::{self, names};
-use super::manifest::Manifest;
+use super::catalog::{self, Catalog, names};
+use super::manifest::{Manifest, UNUSABLE_ENDING};
 use super::mount_paths::MountPaths;
 use super::progress::TransferProgress;
 use super::request::Prune;
@@ -21,7 +24,7 @@ use super::{Outcome, Reason, WorkFailure, changes};
 /// Minimum age of an object without a manifest before it is deleted, because its upload may still be in progress.
 const ORPHAN_AGE: SignedDuration = SignedDuration::from_hours(24);
 /// Maximum size of the keys in the termination message.
-const KEYS_BYTES_MAX: usize = 3000;
+const KEYS_BYTES_MAX: usize = 2000;
 
 /// Prunes the target. After a failure some backups may already be deleted.
 pub async fn prune(
@@ -35,6 +38,41 @@ pub async fn prune(
 
 /// Prunes this store as of the given time.
 pub async fn within(store: &BackupStore, request: &Prune, now: Timestamp) -> Result<Outcome, WorkFailure> {
+    let pruned = match &request.retention {
+        Some(retention) => apply(store, request, retention, now).await?,
+        None => Pruned::default(),
+    };
+    let unusable = request
+        .unusable
+        .iter()
+        .map(|key| (key.clone(), String::new()))
+        .collect();
+    let listed_at = Timestamp::now();
+    let recoverable = match &request.folder {
+        Some(folder) => Some(
+            Catalog::read_without(store, folder, &unusable)
+                .await?
+                .recoverable(listed_at),
+        ),
+        None => None,
+    };
+    Ok(outcome(pruned, recoverable))
+}
+
+#[derive(Default)]
+struct Pruned {
+    removed: Vec<String>,
+    kept: usize,
+    refused: usize,
+    held: usize,
+}
+
+async fn apply(
+    store: &BackupStore,
+    request: &Prune,
+    retention: &BackupRetention,
+    now: Timestamp,
+) -> Result<Pruned, WorkFailure> {
     let (namespace, name) = request.schedule.split_once('/').ok_or_else(|| {
         WorkFailure::new(
             Reason::InvalidConfiguration,
@@ -47,19 +85,30 @@ pub async fn within(store: &BackupStore, request: &Prune, now: Timestamp) -> Res
         listed.extend(found.into_iter().map(|one| (one.key.clone(), one)));
     }
     let StoredManifests {
-        of_schedule: manifests,
-        others,
+        of_schedule: mut manifests,
+        mut others,
         unreadable,
+        catalog,
     } = read_manifests(store, request, &listed, name).await?;
+    let mut held = 0;
+    if let Some(after) = &request.external_after {
+        let prunable = scope::prunable(&catalog, &manifests, after, now);
+        held = manifests.len();
+        others.extend(manifests.extract_if(.., |manifest| !prunable.contains(&manifest.artifact.key)));
+        held -= manifests.len();
+    }
     let dated: Vec<DatedBackup> = manifests
         .iter()
-        .filter_map(|manifest| whole(manifest, &listed))
+        .filter_map(|manifest| whole(manifest, &catalog))
         .collect();
-    let is_good = |one: &&DatedBackup| !request.unusable.contains(&one.key);
+    let mark = |backup: &DatedBackup| {
+        Some(format!("{}{UNUSABLE_ENDING}", backup.key)).filter(|mark| listed.contains_key(mark))
+    };
+    let is_good = |backup: &&DatedBackup| !request.unusable.contains(&backup.key) && mark(backup).is_none();
     let good: Vec<DatedBackup> = dated.iter().filter(is_good).cloned().collect();
     // Without a good backup, an unusable one may still be better than nothing.
     let counted = if good.is_empty() { &dated } else { &good };
-    let retained = |counted: &[DatedBackup]| kept(counted, &request.retention, &request.keep, now);
+    let retained = |counted: &[DatedBackup]| kept(counted, retention, &request.keep, now);
     let mut kept = retained(counted);
     // An unusable backup takes no place of a good one, but stays as long as a good one of its age: perhaps only the key
     // for its decryption was wrong.
@@ -76,12 +125,16 @@ pub async fn within(store: &BackupStore, request: &Prune, now: Timestamp) -> Res
             refused += 1;
             continue;
         }
+        store.delete_allowed(mark(&one)).await?;
         tracing::info!(key = one.key, taken_at = %one.taken_at, "deleted a backup");
         removed.push(one.key);
     }
     // The backups of an earlier cluster with this name are in the same folder, and need their changes, too.
-    let remaining = manifests.iter().chain(&others).map(|manifest| &manifest.artifact);
-    let remaining: Vec<_> = remaining.filter(|artifact| !removed.contains(&artifact.key)).collect();
+    let (remaining, gone) = (
+        manifests.iter().chain(&others).map(|manifest| &manifest.artifact),
+        BTreeSet::from_iter(&removed),
+    );
+    let remaining: Vec<_> = remaining.filter(|artifact| !gone.contains(&artifact.key)).collect();
     let folders = folders(&manifests);
     let readable = folders
         .iter()
@@ -90,7 +143,12 @@ pub async fn within(store: &BackupStore, request: &Prune, now: Timestamp) -> Res
         .collect();
     changes::prune(store, &listed, &readable, &remaining, now).await?;
     removed.extend(remove_orphans(store, &listed, &folders, now).await?);
-    Ok(outcome(removed, kept.len(), refused))
+    Ok(Pruned {
+        removed,
+        kept: kept.len(),
+        refused,
+        held,
+    })
 }
 
 struct StoredManifests {
@@ -99,6 +157,8 @@ struct StoredManifests {
     others: Vec<Manifest>,
     /// Folders with manifests that cannot be read.
     unreadable: BTreeSet<String>,
+    /// Includes backups that failed their verification.
+    catalog: Catalog,
 }
 
 async fn read_manifests(
@@ -109,7 +169,14 @@ async fn read_manifests(
 ) -> Result<StoredManifests, WorkFailure> {
     let keys = listed.keys().map(String::as_str).filter(|key| names::is_in(key, name));
     let mut all: Vec<(&str, Option<Manifest>)> = Vec::new();
-    for (object, manifest) in catalog::read_manifests(store, keys).await? {
+    let manifests = catalog::read_manifests(store, keys).await?;
+    let objects: Vec<Listed> = listed
+        .values()
+        .filter(|object| !object.key.ends_with(UNUSABLE_ENDING))
+        .cloned()
+        .collect();
+    let catalog = Catalog::new(&objects, manifests.clone());
+    for (object, manifest) in manifests {
         let manifest =
             manifest.inspect_err(|why| tracing::warn!(object, why, "keeping an object with an unreadable manifest"));
         // A backup that somebody has copied here is kept as well.
@@ -130,17 +197,15 @@ async fn read_manifests(
         of_schedule,
         others,
         unreadable,
+        catalog,
     })
 }
 
 /// Returns the backup if its object exists and has the right size.
-fn whole(manifest: &Manifest, listed: &BTreeMap<String, Listed>) -> Option<DatedBackup> {
+fn whole(manifest: &Manifest, catalog: &Catalog) -> Option<DatedBackup> {
     let artifact = &manifest.artifact;
-    let bytes = listed
-        .get(&artifact.key)
-        .and_then(|object| i64::try_from(object.bytes).ok());
     let taken_at = artifact.taken_at.parse().ok();
-    if bytes != Some(artifact.size_bytes) || taken_at.is_none() {
+    if catalog.damaged.contains_key(&artifact.key) || taken_at.is_none() {
         tracing::warn!(
             key = artifact.key,
             "keeping an incomplete backup, which does not count for retention"
@@ -184,7 +249,13 @@ async fn remove_orphans(
     Ok(removed)
 }
 
-fn outcome(removed: Vec<String>, kept: usize, refused: usize) -> Outcome {
+fn outcome(pruned: Pruned, recoverable: Option<Recoverable>) -> Outcome {
+    let Pruned {
+        removed,
+        kept,
+        refused,
+        held,
+    } = pruned;
     let (count, mut bytes) = (removed.len(), 0);
     // The newest ones are those that still have an EtcdBackup.
     let fit = removed.iter().rev().take_while(|key| {
@@ -196,9 +267,13 @@ fn outcome(removed: Vec<String>, kept: usize, refused: usize) -> Outcome {
         count,
         kept,
         refused,
+        held,
+        recoverable,
     }
 }
 
+#[cfg(test)]
+mod rehearsal_tests;
 #[cfg(test)]
 #[path = "tests.rs"]
 mod tests;

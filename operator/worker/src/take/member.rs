@@ -36,7 +36,7 @@ pub async fn choose(members: &[MemberAddress], mount_paths: &MountPaths) -> Resu
         .ok_or_else(|| WorkFailure::new(Reason::NoMemberAvailable, "the cluster has no members"))?;
     let credentials = mount_paths.member_credentials(&first.url)?;
     let (quick, long) = (MemberClient::new(QUICK), MemberClient::new(LONG));
-    let endpoints: Vec<Endpoint> = members.iter().map(endpoint).collect();
+    let endpoints: Vec<Endpoint> = members.iter().map(MemberAddress::endpoint).collect();
     let all_members = EtcdSession::new(&credentials, &endpoints);
     let newest = quick
         .newest_revision(&all_members)
@@ -45,7 +45,7 @@ pub async fn choose(members: &[MemberAddress], mount_paths: &MountPaths) -> Resu
     let corrupt = corrupt(&quick, &all_members).await?;
     let mut unsuitable = Vec::new();
     for member in members {
-        let session = all_members.at(&endpoint(member));
+        let session = all_members.at(&member.endpoint());
         match check_suitability(&quick, &session, newest, &corrupt).await {
             Ok(facts) => {
                 tracing::info!(
@@ -70,13 +70,6 @@ pub async fn choose(members: &[MemberAddress], mount_paths: &MountPaths) -> Resu
         }
     }
     Err(no_suitable_member(&unsuitable))
-}
-
-fn endpoint(member: &MemberAddress) -> Endpoint {
-    Endpoint {
-        url: member.url.clone(),
-        server_name: member.server_name.clone(),
-    }
 }
 
 /// Why a member is not suitable.
@@ -136,7 +129,7 @@ async fn caught_up(client: &MemberClient, session: &EtcdSession, newest: i64) ->
     }
 }
 
-fn revision_error(error: &EtcdError) -> WorkFailure {
+pub fn revision_error(error: &EtcdError) -> WorkFailure {
     let (reason, hint) = match error {
         EtcdError::Denied(_) => (
             Reason::MemberAccessDenied,

@@ -3,6 +3,7 @@
 //! Input: a [`Take`]. Output: an [`Artifact`] whose manifest is in the store. Invariant: the manifest is written last
 //! and never replaces another, and an object is completed only if its snapshot arrived completely.
 
+pub mod history;
 pub mod member;
 mod name;
 mod point;
@@ -20,6 +21,7 @@ use super::request::Take;
 use super::run::Stop;
 use super::store::{BackupStore, Created};
 use super::{Reason, WorkFailure, keys, pack};
+use history::Witness;
 use member::SourceMember;
 use name::Name;
 use point::Point;
@@ -55,7 +57,11 @@ pub async fn into(
         Name::Taken(artifact) => return Ok(*artifact),
         Name::Free(key) => key,
     };
+    let witness = Witness::find(request).await;
     let source = member::choose(&request.members, mount_paths).await?;
+    if let Some(external) = &request.external {
+        history::check_cluster_id(&source.name, &source.facts, &external.cluster_id)?;
+    }
     let mut last = None;
     for _ in 0..POINTS_MAX {
         let point = match point::find(&source).await {
@@ -67,9 +73,16 @@ pub async fn into(
             Err(stream::StreamError::Compacted) => last = Some(point.revision),
             Err(stream::StreamError::Failed(failure)) => return Err(failure),
             Ok(streamed) => {
+                let changes = match witness {
+                    Some(witness) => witness.confirm().await,
+                    None => request.changes.clone().filter(|_| request.external.is_none()),
+                };
                 return commit(
                     &store,
-                    request,
+                    &Take {
+                        changes,
+                        ..request.clone()
+                    },
                     &source,
                     (&key, !recipients.is_empty()),
                     point,

@@ -48,6 +48,7 @@ pub fn take_of(members: &[&FakeMember], target: BackupTarget) -> Take {
         members: members.collect(),
         key: KEY.into(),
         changes: None,
+        external: None,
         origin: origin(),
         part_bytes: 1,
         stall_seconds: STALL.as_secs(),
@@ -84,6 +85,7 @@ pub fn store_changes_of(target: BackupTarget, folder: &std::path::Path) -> Store
         },
         cluster_id: "c1".into(),
         interval: "500ms".into(),
+        base: None,
         status_port: 0,
         stall_seconds: STALL.as_secs(),
     }

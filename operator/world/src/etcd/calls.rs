@@ -84,6 +84,10 @@ fn process_at(state: &State, at: &Endpoint) -> Answer<Process> {
         Some(Cut::Refused) => return Err(EtcdError::Unreachable(format!("{}: connection refused", at.url))),
         None => {}
     }
+    assert!(
+        !state.external.endpoints.contains_key(&at.url),
+        "the external etcd got another request than Status"
+    );
     let host = host_of(&at.url);
     let pod = state.api.of_kind("Pod").find(|(_, pod)| pod["status"]["podIP"] == host);
     if pod.is_some_and(|(_, pod)| {
@@ -240,6 +244,9 @@ fn member_list(state: &State, process: &Process) -> MemberList {
 impl Etcd for FakeEtcd {
     async fn facts(&self, session: &EtcdSession) -> Answer<MemberFacts> {
         let call = |state: &mut State| {
+            if let Some(facts) = state.external.facts(&session.member()?.url) {
+                return Ok(facts);
+            }
             let_in(state, &session.credentials, session.member()?).map(|process| facts(state, &process))
         };
         self.fault_injector.call(&self.world, "facts", false, call).await
@@ -377,6 +384,13 @@ impl Etcd for FakeEtcd {
     async fn status_page(&self, status_url: &str) -> Answer<String> {
         let call = |state: &mut State| {
             let host = host_of(status_url);
+            if let Some(page) = state
+                .recorders
+                .get(host)
+                .filter(|_| state.controls.operator_cut_off.is_none())
+            {
+                return Ok(serde_json::to_string(page).expect("JSON"));
+            }
             let mut pods = state.api.of_kind("Pod").map(|(_, pod)| pod);
             let pod = pods.find(|pod| pod["status"]["podIP"] == host && adopter::is_adopter(pod));
             let pod = pod.filter(|_| state.controls.operator_cut_off.is_none());

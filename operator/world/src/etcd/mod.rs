@@ -4,6 +4,7 @@
 mod access;
 mod calls;
 mod changes;
+mod external;
 mod handshake;
 mod network;
 mod outside;
@@ -17,6 +18,7 @@ use taffrail_etcd_client::{Alarm, AlarmKind, Permission};
 
 pub use access::change;
 pub use calls::FakeEtcd;
+pub use external::External;
 pub use raft::{has_quorum, tick};
 pub use start::{lost_data_error, start};
 

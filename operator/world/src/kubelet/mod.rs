@@ -5,6 +5,7 @@ mod copy;
 mod flags;
 mod garbage;
 mod pods;
+mod recorder;
 mod restore;
 mod scheduler;
 mod status;
@@ -79,6 +80,7 @@ pub fn tick(state: &mut State) {
     volumes::protect(state);
     scheduler::schedule(state);
     pods::start(state);
+    recorder::tick(state);
     copy::tick(state);
     adopter::tick(state);
 }

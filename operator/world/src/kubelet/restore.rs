@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use taffrail_worker::request::{Outcome, PERMANENT_FAILURE, REQUEST, Request};
 
 use super::pods::status;
-use super::work::artifact_of;
+
 use super::{Data, claims_of, items, text};
 use crate::api::Key;
 use crate::etcd::{History, Member, hash};
@@ -55,18 +55,10 @@ fn work(state: &mut State, key: &Key, pod: &Value) -> Ends {
         ];
     }
     let (artifact, stored) = match request(pod) {
-        Request::Fetch(fetch) if fetch.in_folder.is_some() => {
-            let in_folder = state
-                .bucket
-                .iter()
-                .filter(|(key, _)| key.starts_with(&format!("{}/", fetch.key)));
-            let backups = in_folder.map(|(key, stored)| (artifact_of(key, stored), stored));
-            let early = backups.filter(|(backup, _)| fetch.until.as_ref().is_none_or(|until| backup.is_before(until)));
-            match early.max_by_key(|(_, stored)| stored.taken_at) {
-                Some((backup, stored)) => (Some(backup), stored.clone()),
-                None => return failed("BackupMissing", "there is no complete backup in the folder", false),
-            }
-        }
+        Request::Fetch(fetch) if fetch.in_folder.is_some() => match state.fetch_from_folder(&fetch) {
+            Ok((backup, data)) => (Some(backup), data),
+            Err(failure) => return vec![("fetch", 1, message_of(&failure.outcome()))],
+        },
         Request::Fetch(fetch) => match state.bucket.get(&fetch.key) {
             Some(stored) => (fetch.artifact, stored.clone()),
             None => return failed("NotFound", "the backup was deleted from the store", true),
@@ -107,6 +99,7 @@ fn of_running_cluster(state: &State) -> Stored {
     Stored {
         backup_uid: String::new(),
         schedule: None,
+        changes: None,
         cluster_uid: String::new(),
         taken_at: state.now,
         log: vec![1, 2, 3],

@@ -9,6 +9,7 @@ use taffrail_worker::request::{Check, Outcome, PERMANENT_FAILURE, Prune, REQUEST
 
 use super::{Process, items, restore, text};
 use crate::api::{Key, kind_named};
+use crate::bucket::artifact_of;
 use crate::{State, Stored};
 
 /// The Job controller: creates pods until one succeeds or the backoff limit is reached.
@@ -144,6 +145,9 @@ fn outcome(state: &mut State, request: &Request) -> Outcome {
         },
         Request::Check(check) => checked(state, check),
         Request::Prune(prune) => pruned(state, prune),
+        Request::CheckBackup(fetch) if fetch.in_folder.is_some() => state
+            .fetch_from_folder(fetch)
+            .map_or_else(|failure| failure.outcome(), |_| Outcome::BackupChecked),
         Request::CheckBackup(fetch) => {
             assert!(state.bucket.contains_key(&fetch.key), "it is there");
             Outcome::BackupChecked
@@ -155,23 +159,20 @@ fn outcome(state: &mut State, request: &Request) -> Outcome {
 fn taken(state: &mut State, take: &Take) -> Outcome {
     let key = format!("{}.snap.zst", take.key);
     assert!(!take.members.is_empty(), "the request has no endpoints");
-    let is_asked = |process: &&Process| take.members.iter().any(|member| member.name == process.pod.name);
-    let Some(process) = state.processes.values().find(is_asked) else {
+    let Some(data) = snapshot(state, take) else {
         return Outcome::Failed {
             reason: "NoMemberAvailable".into(),
             message: "no member answers".into(),
             permanent: false,
         };
     };
-    let history = &state.histories[process.history];
+
     let stored = Stored {
         backup_uid: take.origin.backup_uid.clone(),
         schedule: take.origin.schedule.clone(),
         cluster_uid: take.origin.cluster_uid.clone(),
         taken_at: state.now,
-        log: history.log[..history.acknowledged].to_vec(),
-        root_password: history.root_password.clone(),
-        auth: history.auth,
+        ..data
     };
     let artifact = artifact_of(&key, state.bucket.entry(key.clone()).or_insert(stored));
     let twice = state
@@ -184,20 +185,34 @@ fn taken(state: &mut State, take: &Take) -> Outcome {
     }
     let artifact = Artifact {
         member: take.members[0].name.clone(),
-        changes: take.changes.clone(),
+
         ..artifact
     };
     Outcome::Taken { artifact }
 }
 
-pub fn artifact_of(key: &str, stored: &Stored) -> Artifact {
-    Artifact {
-        uri: format!("volume://shelf/{key}"),
-        key: key.into(),
-        revision: 7,
-        taken_at: stored.taken_at.to_string(),
-        ..Artifact::default()
+fn snapshot(state: &State, take: &Take) -> Option<Stored> {
+    if let Some(external) = &take.external {
+        let mut recorders = state.recorders.iter();
+        let witness = recorders.find(|(ip, page)| {
+            external.recorder == Some(format!("http://{ip}:2381"))
+                && page.changes.complete_until == Some(state.now.to_string())
+        });
+        return state.external.serves(&external.cluster_id).then(|| Stored {
+            log: state.external.log.clone(),
+            changes: witness.map(|(_, page)| page.folder.clone()),
+            ..Stored::default()
+        });
     }
+    let is_asked = |process: &&Process| take.members.iter().any(|member| member.name == process.pod.name);
+    let history = &state.histories[state.processes.values().find(is_asked)?.history];
+    Some(Stored {
+        log: history.log[..history.acknowledged].to_vec(),
+        root_password: history.root_password.clone(),
+        auth: history.auth,
+        changes: take.changes.clone(),
+        ..Stored::default()
+    })
 }
 
 fn checked(state: &mut State, check: &Check) -> Outcome {
@@ -216,7 +231,10 @@ fn pruned(state: &mut State, prune: &Prune) -> Outcome {
         |one: &Stored| one.schedule.as_ref() == Some(&prune.schedule) && one.cluster_uid == prune.cluster_uid;
     let mut all: Vec<_> = state.bucket.iter().filter(|(_, one)| is_of_schedule(one)).collect();
     all.sort_by_key(|(_, one)| std::cmp::Reverse(one.taken_at));
-    let last = usize::try_from(prune.retention.last.expect("a rule")).expect("a number");
+    let last = prune
+        .retention
+        .as_ref()
+        .map_or(usize::MAX, |retention| retention.last.expect("a rule") as usize);
     let old = all.iter().skip(last).map(|(key, _)| (*key).clone());
     let keys: Vec<String> = old.filter(|key| !prune.keep.contains(key)).collect();
     let kept = all.len() - keys.len();
@@ -226,5 +244,10 @@ fn pruned(state: &mut State, prune: &Prune) -> Outcome {
         keys,
         kept,
         refused: 0,
+        held: 0,
+        recoverable: prune
+            .folder
+            .as_ref()
+            .map(|folder| state.catalog(folder).recoverable(state.now)),
     }
 }
