@@ -42,13 +42,19 @@ spec:
         description: Auto-generated derived type for EtcdBackupSpec via `CustomResource`
         properties:
           spec:
-            description: One backup of an EtcdCluster.
+            description: One backup of an EtcdCluster or ExternalEtcd.
             properties:
               clusterRef:
-                description: An EtcdCluster in the same namespace.
+                description: The EtcdCluster or ExternalEtcd to back up, in the same namespace.
                 properties:
+                  kind:
+                    description: '`EtcdCluster` (default) or `ExternalEtcd`.'
+                    enum:
+                    - EtcdCluster
+                    - ExternalEtcd
+                    type: string
                   name:
-                    description: Name of the EtcdCluster.
+                    description: Name of the object.
                     maxLength: 253
                     minLength: 1
                     type: string

@@ -196,6 +196,7 @@ spec:
           - etcd.taffrail.dev
           resources:
           - etcdbackupschedules
+          - externaletcds
           verbs:
           - get
           - list
@@ -238,6 +239,7 @@ spec:
           - etcdrollbacks/status
           - etcdusers/status
           - etcdroles/status
+          - externaletcds/status
           verbs:
           - patch
         - apiGroups:

@@ -41,6 +41,7 @@ rules:
   - etcd.taffrail.dev
   resources:
   - etcdbackupschedules
+  - externaletcds
   verbs:
   - get
   - list
@@ -83,6 +84,7 @@ rules:
   - etcdrollbacks/status
   - etcdusers/status
   - etcdroles/status
+  - externaletcds/status
   verbs:
   - patch
 - apiGroups:

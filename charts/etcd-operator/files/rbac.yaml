@@ -35,6 +35,7 @@ rules:
   - etcd.taffrail.dev
   resources:
   - etcdbackupschedules
+  - externaletcds
   verbs:
   - get
   - list
@@ -77,6 +78,7 @@ rules:
   - etcdrollbacks/status
   - etcdusers/status
   - etcdroles/status
+  - externaletcds/status
   verbs:
   - patch
 - apiGroups:

@@ -87,10 +87,8 @@ fn changing_data_cause_one_write_a_minute_and_the_recorder_outlives_an_outage() 
         session.control(|controls| controls.runs_recorders = true);
         declare(&session, "schedule: '0 0 1 7 *', recordChanges: {}");
         session.minutes(1).await;
-        let (writes, recorder) = (
-            session.state().writes,
-            session.get("Deployment", "often-changes").unwrap(),
-        );
+        let writes = session.state().writes;
+        let recorder = session.get("Deployment", "often-changes").unwrap();
         session.minutes(5).await;
         assert!((1..=5).contains(&(session.state().writes - writes)));
         answer_as(&session, &[]);

@@ -40,7 +40,7 @@ spec:
         description: Auto-generated derived type for EtcdBackupScheduleSpec via `CustomResource`
         properties:
           spec:
-            description: Makes backups of an EtcdCluster on a schedule, and removes old ones.
+            description: Makes backups of an EtcdCluster or ExternalEtcd on a schedule, and removes old ones.
             properties:
               concurrencyPolicy:
                 default: Forbid
@@ -162,10 +162,16 @@ spec:
                 description: The spec of the backups.
                 properties:
                   clusterRef:
-                    description: An EtcdCluster in the same namespace.
+                    description: The EtcdCluster or ExternalEtcd to back up, in the same namespace.
                     properties:
+                      kind:
+                        description: '`EtcdCluster` (default) or `ExternalEtcd`.'
+                        enum:
+                        - EtcdCluster
+                        - ExternalEtcd
+                        type: string
                       name:
-                        description: Name of the EtcdCluster.
+                        description: Name of the object.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -607,6 +613,50 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              recoverable:
+                description: Which moments can be restored from the store, if `spec.recordChanges` or `spec.retention` is set.
+                nullable: true
+                properties:
+                  listedAt:
+                    default: ''
+                    description: When the store was listed (RFC 3339). Changes that were recorded since then are added once a minute.
+                    type: string
+                  omitted:
+                    default: 0
+                    description: Number of ranges between the first and the second one that are not shown. `kubectl taffrail backups` lists all.
+                    type: integer
+                    minimum: 0.0
+                  ranges:
+                    description: Oldest first. Moments between two ranges cannot be restored. Empty while retention deletes backups.
+                    items:
+                      description: Backups that recorded changes connect without a gap, or a single backup.
+                      properties:
+                        from:
+                          description: The first moment (RFC 3339).
+                          type: string
+                        fromRevision:
+                          description: The first revision.
+                          format: int64
+                          type: integer
+                        history:
+                          description: The history that the revisions belong to.
+                          type: string
+                        until:
+                          description: The last moment (RFC 3339). It stays at the last change while the cluster is idle.
+                          type: string
+                        untilRevision:
+                          description: The last revision.
+                          format: int64
+                          type: integer
+                      required:
+                      - from
+                      - fromRevision
+                      - history
+                      - until
+                      - untilRevision
+                      type: object
+                    type: array
+                type: object
               sinceVerified:
                 default: 0
                 description: Number of backups since the last verified one.

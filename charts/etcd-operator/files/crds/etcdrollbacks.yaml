@@ -86,6 +86,18 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              history:
+                description: 'With `scheduleName`: the history to restore. Needed only if several have the wanted moment.'
+                maxLength: 64
+                minLength: 1
+                nullable: true
+                type: string
+              scheduleName:
+                description: 'Instead of `backupName`: an EtcdBackupSchedule in this namespace. The backup for `until` is chosen from its store.'
+                maxLength: 253
+                minLength: 1
+                nullable: true
+                type: string
               until:
                 description: Also restore the changes after the backup, up to this revision or moment.
                 nullable: true
@@ -107,9 +119,11 @@ spec:
                   rule: has(self.revision) != has(self.time)
             required:
             - acceptDataLoss
-            - backupName
             - clusterRef
             type: object
+            x-kubernetes-validations:
+            - message: must have either backupName, or scheduleName with until and optionally history
+              rule: 'has(self.backupName) ? !has(self.scheduleName) && !has(self.history) : has(self.scheduleName) && has(self.until)'
           status:
             description: The state of a rollback.
             nullable: true
@@ -180,7 +194,7 @@ spec:
         type: object
         x-kubernetes-validations:
         - message: 'only cancel, deadline and backupOf can be changed: create another EtcdRollback'
-          rule: self.spec.clusterRef == oldSelf.spec.clusterRef && self.spec.acceptDataLoss == oldSelf.spec.acceptDataLoss && self.spec.backupName == oldSelf.spec.backupName && has(self.spec.until) == has(oldSelf.spec.until) && (!has(self.spec.until) || self.spec.until == oldSelf.spec.until)
+          rule: self.spec.clusterRef == oldSelf.spec.clusterRef && self.spec.acceptDataLoss == oldSelf.spec.acceptDataLoss && has(self.spec.backupName) == has(oldSelf.spec.backupName) && (!has(self.spec.backupName) || self.spec.backupName == oldSelf.spec.backupName) && has(self.spec.scheduleName) == has(oldSelf.spec.scheduleName) && (!has(self.spec.scheduleName) || self.spec.scheduleName == oldSelf.spec.scheduleName) && has(self.spec.history) == has(oldSelf.spec.history) && (!has(self.spec.history) || self.spec.history == oldSelf.spec.history) && has(self.spec.until) == has(oldSelf.spec.until) && (!has(self.spec.until) || self.spec.until == oldSelf.spec.until)
     served: true
     storage: true
     subresources:
