@@ -218,6 +218,8 @@ impl Inputs<'_> {
     fn check(&self, image: &str, artifact: &Artifact, root: Option<&str>) -> Container {
         let request = Request::Check(Box::new(Check {
             url: CLIENT_URL.into(),
+            is_other_implementation: self.backup.spec.cluster_ref.is_external()
+                && self.cluster.and_then(BackupSource::image).is_none(),
             target: Some(self.backup.spec.target.clone()),
             artifact: artifact.clone(),
             patience_seconds: u64::try_from(self.backup.spec.deadline_seconds / 2).unwrap_or(STALL_SECONDS),

@@ -50,7 +50,8 @@ async fn compare_member(request: &Check, mount_paths: &MountPaths) -> Result<Out
     let session = EtcdSession::new(&credentials, &[at]);
     let wait_until_ready = wait_until_ready(&session, Duration::from_secs(request.patience_seconds)).await?;
     let found = read_restored_data(&session, request.artifact.revision, wait_until_ready).await?;
-    let message = compare(&request.artifact, &found).map_err(|why| WorkFailure::new(Reason::DataMismatch, why))?;
+    let message = compare(&request.artifact, &found, request.is_other_implementation)
+        .map_err(|why| WorkFailure::new(Reason::DataMismatch, why))?;
     let verification = Verification {
         verified_at: Some(Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()),
         revision: found.revision,
@@ -126,7 +127,7 @@ async fn read_restored_data(
 }
 
 /// Returns a text for users: what matches, or as the error what differs.
-fn compare(artifact: &Artifact, found: &RestoredData) -> Result<String, String> {
+fn compare(artifact: &Artifact, found: &RestoredData, is_other_implementation: bool) -> Result<String, String> {
     let Artifact {
         revision,
         keys,
@@ -146,6 +147,13 @@ fn compare(artifact: &Artifact, found: &RestoredData) -> Result<String, String> 
         return Ok(format!(
             "the revision and {keys} keys match; HashKV was not compared, because the compaction revision is {now} \
             instead of {then}"
+        ));
+    }
+    // A bump includes a compaction.
+    if is_other_implementation && then > 0 && i64::from(found.hashed.hash) != *hash_kv {
+        return Ok(format!(
+            "the revision and {keys} keys match; HashKV differs, as it does between etcd and Taffrail after a restore with \
+             --bump-revision. To compare it, set spec.image of the ExternalEtcd"
         ));
     }
     match i64::from(found.hashed.hash) == *hash_kv {
@@ -205,15 +213,27 @@ mod tests {
 
     #[test]
     fn verification_requires_equal_key_count_and_hash() {
-        assert!(compare(&artifact(), &found(5, 77, 0)).is_ok());
-        assert!(compare(&artifact(), &found(4, 77, 0)).is_err());
-        assert!(compare(&artifact(), &found(5, 78, 0)).is_err());
+        assert!(compare(&artifact(), &found(5, 77, 0), false).is_ok());
+        assert!(compare(&artifact(), &found(4, 77, 0), false).is_err());
+        assert!(compare(&artifact(), &found(5, 78, 0), false).is_err());
+    }
+
+    #[test]
+    fn only_another_implementation_may_hash_a_bumped_snapshot_differently() {
+        let bumped = Artifact {
+            compact_revision: 4,
+            ..artifact()
+        };
+        assert!(compare(&bumped, &found(5, 78, 4), true).unwrap().contains("spec.image"));
+        assert!(compare(&bumped, &found(5, 78, 4), false).is_err());
+        assert!(compare(&bumped, &found(6, 78, 4), true).is_err());
+        assert!(compare(&artifact(), &found(5, 78, 0), true).is_err());
     }
 
     #[test]
     fn hash_over_other_revisions_is_skipped_and_reported() {
-        let message = compare(&artifact(), &found(5, 78, 4)).unwrap();
+        let message = compare(&artifact(), &found(5, 78, 4), false).unwrap();
         assert!(message.contains("was not compared"), "{message}");
-        assert!(compare(&artifact(), &found(6, 77, 4)).is_err());
+        assert!(compare(&artifact(), &found(6, 77, 4), false).is_err());
     }
 }

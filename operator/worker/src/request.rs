@@ -219,6 +219,10 @@ pub struct Check {
     /// The store in which the backup is marked as unusable if the data differ.
     #[serde(default)]
     pub target: Option<BackupTarget>,
+    /// Taffrail checks a snapshot of etcd. Their hashes differ once `etcdutl` has bumped the revision, because it leaves a
+    /// record without a key that only etcd includes.
+    #[serde(default)]
+    pub is_other_implementation: bool,
 }
 
 /// Deletes the backups of one schedule that `retention` no longer keeps, and lists the others.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use taffrail_crds::Artifact;
-use taffrail_e2e::requests::put;
+use taffrail_e2e::requests::{put, range};
 use taffrail_e2e::{Member, ports, program, restore, wait};
 use taffrail_etcd_client::{Etcd, MemberClient};
 use taffrail_worker::catalog::split;
@@ -121,7 +121,7 @@ async fn restore_by_hand(scene: &mut Scene, writes: usize, flags: &[&str]) {
 
 async fn assert_histories_stay_apart(before: usize, after: usize, flags: &[&str]) {
     let mut scene = Scene::encrypted(&program::etcd()).await;
-    let recorder = Recorder::start(&scene).await;
+    let mut recorder = Recorder::start(&scene).await;
     let first = recorder.history("", 0).await;
     if before > 0 {
         recorder.history("", write(&scene.member, before, "first").await).await;
@@ -131,7 +131,12 @@ async fn assert_histories_stay_apart(before: usize, after: usize, flags: &[&str]
     let second = recorder.history(&first, 0).await;
     let revision = write(&scene.member, 12, "second").await;
     assert_eq!(recorder.history(&first, revision).await, second);
-    scene.assert_downloads(&[], revision).await;
+    // After a bump, etcd and Taffrail have different hashes.
+    let (downloaded, all) = (restored(&scene.download(&[]).unwrap()).await, range("\0", "\0"));
+    assert_eq!(
+        downloaded.range(all.clone()).await.kvs,
+        scene.member.range(all).await.kvs
+    );
     assert_eq!(
         restored(&scene.download(&["--history", &first]).unwrap())
             .await
@@ -141,6 +146,8 @@ async fn assert_histories_stay_apart(before: usize, after: usize, flags: &[&str]
         hash
     );
     assert_eq!(scene.member.revision().await, revision, "only the test has written");
+    recorder.stop.send_replace(true);
+    (&mut recorder.task).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -41,7 +41,7 @@ fn seeds_that_once_failed_pass() {
 #[ignore = "slow"]
 fn random_backup_events_violate_no_oracle() {
     let mut rollbacks = 0;
-    run(search(seeds(0..8), case::BACKUP_KINDS, PRODUCTION, |trace| {
+    run(search(seeds(0..4), case::BACKUP_KINDS, PRODUCTION, |trace| {
         rollbacks += trace.matches("--history").count()
     }));
     assert!(

@@ -68,7 +68,10 @@ fn begin(state: &mut State, key: &Key, job: &Value, number: usize) {
     let labels = &job["spec"]["template"]["metadata"]["labels"];
     let meta = json!({"name": format!("{}-{number}", key.name), "ownerReferences": owner, "labels": labels});
     let pod = json!({"kind": "Pod", "metadata": meta, "spec": job["spec"]["template"]["spec"]});
-    state.api.create(kind_named("Pod"), &key.namespace, pod).expect("a pod");
+    // The pod of a deleted Job with the same name may still be terminating.
+    if let Err(refusal) = state.api.create(kind_named("Pod"), &key.namespace, pod) {
+        assert_eq!(refusal.code, 409, "{refusal:?}");
+    }
 }
 
 fn exit_code(pod: &Value) -> Option<i64> {
