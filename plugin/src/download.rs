@@ -79,6 +79,9 @@ async fn build(flags: &DownloadFlags, work: &Path, result: &Path) -> Result<i64,
         never = print_progress(&store) => match never {},
     };
     warn_of_damage(&downloaded.damaged);
+    if let Some(warning) = &downloaded.warning {
+        eprintln!("warning: {warning}");
+    }
     eprintln!(
         "starting from the backup {:?} of the history {:?}",
         downloaded.backup.key, downloaded.history

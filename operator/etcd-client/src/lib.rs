@@ -124,6 +124,11 @@ pub struct MemberFacts {
 }
 
 impl MemberFacts {
+    /// Returns whether the two follow different leaders. Outside of an election, that means a split brain.
+    pub fn disagrees_with(&self, other: &Self) -> bool {
+        self.leader_id != other.leader_id && self.leader_id != 0 && other.leader_id != 0
+    }
+
     pub fn is_disk_full(&self) -> bool {
         self.errors.iter().any(|error| error == DISK_IS_FULL)
     }

@@ -131,6 +131,13 @@ fn cluster_id(seen: &Observation, expected: Option<&String>) -> Result<String, P
         );
         return Err(Problem::new("MixedClusters", message));
     }
+    if seen
+        .answering()
+        .any(|(_, facts)| seen.answering().any(|(_, other)| facts.disagrees_with(other)))
+    {
+        let message = "the endpoints follow different leaders. If that lasts, the cluster has split: stop the old members, or remove them from spec.endpoints";
+        return Err(Problem::new("MixedClusters", message));
+    }
     if let Some(expected) = expected.filter(|expected| **expected != found) {
         let message = format!(
             "the endpoints belong to the cluster {found} instead of {expected}, so no backups are taken. If it was restored \

@@ -149,7 +149,9 @@ fn report(outcome: &Outcome, at: Option<&Path>) {
     let line = serde_json::to_string(outcome).unwrap_or_else(|error| format!("{{\"error\":\"{error}\"}}"));
     println!("{line}");
     let at = at.unwrap_or(Path::new(TERMINATION_MESSAGE));
-    if at.parent().is_some_and(Path::is_dir)
+    if at
+        .parent()
+        .is_some_and(|parent| parent.as_os_str().is_empty() || parent.is_dir())
         && let Err(error) = std::fs::write(at, format!("{line}\n"))
     {
         tracing::warn!(%error, at = %at.display(), "cannot write the termination message");

@@ -1,5 +1,7 @@
 //! Follows all changes of a running cluster.
 
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -17,6 +19,8 @@ use crate::revisions::{Revision, by_revision};
 
 /// How long a member may need to apply a revision that another one has reported.
 const CATCH_UP_MAX: Duration = Duration::from_secs(60);
+/// Revisions whose digests are kept for members that lag behind.
+const DIGESTS_MAX: usize = 50_000;
 /// After a failure of one watch while others are open.
 const RELAXED_PAUSE: Duration = Duration::from_secs(2);
 
@@ -42,6 +46,25 @@ struct ChangePosition {
     was_open: bool,
     /// See [`ChangeWatch::require_proof`].
     requires_proof: bool,
+    /// Of recent revisions, if proof is required.
+    digests: BTreeMap<i64, u64>,
+}
+
+impl ChangePosition {
+    /// Fails if another member has sent other events for this revision, as after `--force-new-cluster`.
+    fn compare(&mut self, revision: &Revision) -> Result<(), WatchError> {
+        let mut hasher = DefaultHasher::new();
+        for kv in revision.events().iter().filter_map(|event| event.kv.as_ref()) {
+            (&kv.key, &kv.value, kv.version, kv.lease).hash(&mut hasher);
+        }
+        if *self.digests.entry(revision.number).or_insert(hasher.finish()) != hasher.finish() {
+            return Err(WatchError::Restored(revision.number));
+        }
+        if self.digests.len() > DIGESTS_MAX {
+            self.digests.pop_first();
+        }
+        Ok(())
+    }
 }
 
 /// The watch on one member. It is opened again when it breaks.
@@ -103,6 +126,7 @@ impl ChangeWatch {
             open: Arc::default(),
             was_open: false,
             requires_proof: false,
+            digests: BTreeMap::new(),
         };
         Self {
             position: SharedPosition(Arc::new(Mutex::new(position))),
@@ -124,7 +148,7 @@ impl ChangeWatch {
     }
 
     /// The watch fails after an interruption unless the cluster repeats the last revision. Otherwise it continues if
-    /// there is no such revision, or if a compaction may have removed it.
+    /// there is no such revision, or if a compaction may have removed it. All members must also send the same events.
     pub fn require_proof(self, is_required: bool) -> Self {
         self.position.lock().requires_proof = is_required;
         self
@@ -284,6 +308,9 @@ impl MemberWatch {
             return Err(WatchError::Restored(last.number));
         }
         let mut position = self.position.lock();
+        if position.requires_proof {
+            revisions.iter().try_for_each(|revision| position.compare(revision))?;
+        }
         revisions.retain(|revision| revision.number >= position.next);
         let Some(last) = revisions.last() else { return Ok(None) };
         (position.next, position.last) = (last.number + 1, Some(last.clone().into()));

@@ -212,3 +212,25 @@ async fn a_wrong_key_names_the_nearest_backup_that_it_reads() {
     let refusal = scene.download(&[]).unwrap_err();
     assert!(refusal.contains("or revision 1,"), "{refusal}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn a_time_while_the_recorder_was_away_gets_a_warning() {
+    let scene = Scene::encrypted(program::taffrail()).await;
+    let time = scene.take(1).await.latest_content().1 + SignedDuration::from_secs(3);
+    scene.member.put(crate::put("received late", "")).await;
+    wait::until("that time has passed", async || Timestamp::now() > time).await;
+    scene.record().await;
+    let (file, identity) = (scene.root.path().join("then.db"), scene.identity());
+    let exit = scene.plugin(
+        "download",
+        &[
+            file.to_str().unwrap(),
+            "-i",
+            identity.to_str().unwrap(),
+            "--time",
+            &time.to_string(),
+        ],
+    );
+    assert!(exit.log.contains("the recorder was interrupted"), "{}", exit.log);
+}

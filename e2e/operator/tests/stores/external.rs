@@ -30,11 +30,16 @@ fn take_request(scene: &Scene, key: &str) -> Value {
 
 impl Recorder {
     async fn start(scene: &Scene) -> Self {
+        Self::of_members(scene, json!([address(&scene.member)])).await
+    }
+
+    async fn of_members(scene: &Scene, members: Value) -> Self {
         let cluster_id = format!("{:x}", scene.member.hash_kv(0).await.header.unwrap().cluster_id);
         let (local, port) = (tempfile::tempdir_in(&scene.root).unwrap().keep(), ports::free());
-        let request = json!({"do": "storeChanges", "target": scene.target, "compression": "Zstd", "folder": local,
+        let mut request = json!({"do": "storeChanges", "target": scene.target, "compression": "Zstd", "folder": local,
             "key": format!("{FOLDER}/changes/{cluster_id}"), "statusPort": port, "cluster": address(&scene.member),
             "clusterId": cluster_id, "interval": "50ms", "base": take_request(scene, FOLDER)});
+        request["base"]["members"] = members;
         let (request, paths, (stop, stopped)) = (
             serde_json::from_value(request).unwrap(),
             scene.mount_paths.clone(),
@@ -194,4 +199,42 @@ async fn a_backup_joins_a_history_only_while_its_recorder_vouches_for_it() {
         recorder.take(&scene, 3, 6).await.unwrap_err().reason,
         Reason::ClusterIdMismatch
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn the_two_sides_of_a_split_brain_are_not_mixed() {
+    let mut scene = Scene::encrypted(&program::etcd()).await;
+    let mut twin = Member::builder().program(&program::etcd()).build();
+    scene.member.terminate().await;
+    std::fs::create_dir_all(twin.data_dir()).unwrap();
+    restore::run(
+        "cp".as_ref(),
+        &[
+            "-rT",
+            scene.member.data_dir().to_str().unwrap(),
+            twin.data_dir().to_str().unwrap(),
+        ],
+    )
+    .success();
+    tokio::join!(scene.member.start(), twin.start());
+    let mut recorder = Recorder::of_members(&scene, json!([address(&scene.member), address(&twin)])).await;
+    let history = recorder.history("", 0).await;
+    write(&scene.member, 1, "old").await;
+    wait::until("the write is stored", async || {
+        scene.download(&["--history", &history, "--revision=2"]).is_ok()
+    })
+    .await;
+    write(&twin, 2, "new").await;
+    wait::until("the history has ended", async || {
+        let page = MemberClient::default().status_page(&recorder.url()).await.unwrap();
+        !serde_json::from_str::<RecorderStatus>(&page)
+            .unwrap()
+            .folder
+            .ends_with(&history)
+    })
+    .await;
+    recorder.stop.send_replace(true);
+    (&mut recorder.task).await.unwrap();
+    scene.assert_downloads(&["--history", &history], 2).await;
 }

@@ -10,9 +10,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join_all, select_ok};
 use jiff::Timestamp;
-use taffrail_etcd_client::{Endpoint, Etcd, EtcdSession, MemberClient};
+use taffrail_etcd_client::{Endpoint, Etcd, EtcdSession, MemberClient, MemberFacts};
 use tokio::sync::{SetOnce, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -31,6 +31,11 @@ use crate::{Reason, WorkFailure, take};
 
 /// Limit of the backoff between snapshots, which keeps a struggling cluster from being asked for one after another.
 const BACKOFF_MAX: Duration = Duration::from_secs(300);
+
+/// A member that needs longer for its status is not asked for a snapshot.
+const STATUS_MAX: Duration = Duration::from_secs(4);
+/// Further attempts to store the last changes, which fit into the grace period of a pod.
+const LAST_RETRIES: usize = 8;
 
 pub struct ExternalRecorder<'a> {
     pub request: &'a StoreChanges,
@@ -61,6 +66,13 @@ impl ExternalRecorder<'_> {
                 (backoff * 2).clamp(RETRY_PAUSE, BACKOFF_MAX)
             };
         }
+        for _ in 0..LAST_RETRIES {
+            let Err(failure) = self.store_ended_histories().await else {
+                return Ok(());
+            };
+            self.report("cannot store the last changes", &failure);
+            sleep(RETRY_PAUSE).await;
+        }
         self.store_ended_histories().await
     }
 
@@ -77,16 +89,7 @@ impl ExternalRecorder<'_> {
             let attempt = async {
                 self.store_ended_histories().await?;
                 tokio::time::sleep_until(not_before).await;
-                let session = &self.session()?;
-                let answers = session
-                    .endpoints
-                    .iter()
-                    .map(|member| async move { (member, client.facts(&session.at(member)).await) });
-                for (member, facts) in join_all(answers).await {
-                    facts.map_or(Ok(()), |facts| {
-                        check_cluster_id(&member.url, &facts, &self.request.cluster_id)
-                    })?;
-                }
+                self.answering_members(client).await?;
                 self.revision(client).await
             };
             match attempt.await {
@@ -106,11 +109,43 @@ impl ExternalRecorder<'_> {
         ))
     }
 
+    /// Asks all members at once, so that one that hangs delays nothing.
     async fn revision(&self, client: &MemberClient) -> Result<i64, WorkFailure> {
-        client
-            .newest_revision(&self.session()?)
+        let session = &self.session()?;
+        let answers = session
+            .endpoints
+            .iter()
+            .map(|member| Box::pin(async move { client.newest_revision(&session.at(member)).await }));
+        select_ok(answers)
             .await
+            .map(|(revision, _)| revision)
             .map_err(|error| revision_error(&error))
+    }
+
+    /// Returns them with the leader last. Fails unless they form the expected cluster.
+    async fn answering_members(&self, client: &MemberClient) -> Result<Vec<MemberAddress>, WorkFailure> {
+        let session = &self.session()?;
+        let answers = self.base.members.iter().map(|member| async move {
+            Some((
+                member.clone(),
+                timeout(STATUS_MAX, client.facts(&session.at(&member.endpoint())))
+                    .await
+                    .ok()?
+                    .ok()?,
+            ))
+        });
+        let mut answers: Vec<(MemberAddress, MemberFacts)> = join_all(answers).await.into_iter().flatten().collect();
+        for (member, facts) in &answers {
+            check_cluster_id(&member.url, facts, &self.request.cluster_id)?;
+            if answers.iter().any(|(_, other)| facts.disagrees_with(other)) {
+                return Err(WorkFailure::new(
+                    Reason::NoQuorum,
+                    "the endpoints follow different leaders: see the status of the ExternalEtcd",
+                ));
+            }
+        }
+        answers.sort_by_key(|(_, facts)| facts.member_id == facts.leader_id);
+        Ok(answers.into_iter().map(|(member, _)| member).collect())
     }
 
     fn open_store(&self) -> Result<BackupStore, WorkFailure> {
@@ -261,6 +296,7 @@ impl ExternalRecorder<'_> {
         let mut request = Take {
             key: format!("{}/{name}", self.base.key),
             changes: Some(self.request.key.clone()),
+            members: self.answering_members(&MemberClient::new(CALL_MAX)).await?,
             external: Some(ExternalSource {
                 cluster_id: self.request.cluster_id.clone(),
                 recorder: Some(format!("http://127.0.0.1:{}", self.request.status_port)),

@@ -69,14 +69,22 @@ pub async fn from(store: &BackupStore, request: &Fetch, mount_paths: &MountPaths
     if let Some(selection) = &request.in_folder {
         let wanted = Wanted::until(request.until.as_ref(), Timestamp::now());
         let source = (request.key.as_str(), selection.history.as_deref());
-        let Downloaded { backup, damaged, .. } = download(store, source, wanted, &identities, folder).await?;
+        let Downloaded {
+            backup,
+            damaged,
+            warning,
+            ..
+        } = download(store, source, wanted, &identities, folder).await?;
         // With `until`, an older backup leads to the same data.
         let skipped = damaged
             .iter()
             .rfind(|(key, _)| request.until.is_none() && requested_at(key) > requested_at(&backup.key));
         let skipped =
             skipped.map(|(key, why)| format!("the newer backup {key} was left out, because it is unusable: {why}"));
-        let warnings = skipped.into_iter().chain(left_out(store, request, Some(&backup)).await);
+        let warnings = skipped
+            .or(warning)
+            .into_iter()
+            .chain(left_out(store, request, Some(&backup)).await);
         return Ok(Outcome::Fetched {
             warning: warnings.reduce(|first, second| format!("{first}; {second}")),
             snapshot_bytes: unsigned(backup.snapshot_bytes),

@@ -22,10 +22,13 @@ use crate::{Reason, WorkFailure, changes};
 /// Each one causes the catalog to be read again.
 const DAMAGED_MAX: usize = 8;
 const DOWNLOADS_MAX: usize = 4;
+const SILENCE_MAX: jiff::SignedDuration = jiff::SignedDuration::from_secs(2);
 
 pub struct Downloaded {
     pub backup: Artifact,
     pub history: String,
+    /// Set if nothing shows that the recorder was working at the wanted time.
+    pub warning: Option<String>,
     /// Objects that were left out, with the reasons.
     pub damaged: BTreeMap<String, String>,
 }
@@ -109,12 +112,23 @@ impl Download<'_> {
         )?;
         let snapshot = download_verified(self.store, &backup.key, self.dir, self.identities, Some(backup)).await;
         snapshot.map_err(|failure| Failure(Some(backup.key.clone()), failure))?;
-        self.changes(backup, needed(choice, self.wanted)).await?;
+        let last = self
+            .changes(backup, needed(choice, self.wanted), self.wanted)
+            .await?
+            .max(backup.latest_content().1);
+        let warning = match self.wanted {
+            Wanted::Time(time) if time.duration_since(last) > SILENCE_MAX => Some(format!(
+                "this is the state as of {last}, because no change was received from then until {time}. Either the cluster was \
+                 idle, or the recorder was interrupted and received them later: in that case, restore a later revision"
+            )),
+            _ => None,
+        };
         write::publish(self.dir, Some(backup)).await?;
         Ok(Downloaded {
             backup: backup.clone(),
             history: choice.history.id.clone(),
             damaged: catalog.damaged,
+            warning,
         })
     }
 
@@ -129,13 +143,13 @@ impl Download<'_> {
             range.until.time = range
                 .until
                 .time
-                .max(self.changes(&range.backups[0].artifact, last).await?);
+                .max(self.changes(&range.backups[0].artifact, last, Wanted::Latest).await?);
         }
         Ok(())
     }
 
-    /// Downloads and verifies changes. Returns when the last one was received.
-    async fn changes(&self, backup: &Artifact, objects: &[ChangesName]) -> Result<Timestamp, Failure> {
+    /// Downloads and verifies changes. Returns when the last one up to a wanted time was received.
+    async fn changes(&self, backup: &Artifact, objects: &[ChangesName], until: Wanted) -> Result<Timestamp, Failure> {
         let (key, dir) = (
             backup.changes.as_deref().unwrap_or_default(),
             &self.dir.join(Fetch::CHANGES),
@@ -146,7 +160,7 @@ impl Download<'_> {
             futures::future::join_all(batch.iter().map(|object| async move {
                 let read = changes::read(self.store, key, object, self.identities, Some(dir)).await;
                 let verified = read.and_then(|()| {
-                    last_received(dir, object)
+                    last_received(dir, object, until)
                         .map_err(|error| WorkFailure::new(Reason::ChecksumMismatch, format!("{error:#}")))
                 });
                 verified.map_err(|failure| Failure(Some(format!("{key}/{}", object.name)), failure))
@@ -172,7 +186,7 @@ fn needed(choice: Choice<'_>, wanted: Wanted) -> &[ChangesName] {
     last.map_or(&[], |last| &later[..=last])
 }
 
-fn last_received(dir: &Path, object: &ChangesName) -> anyhow::Result<Timestamp> {
+fn last_received(dir: &Path, object: &ChangesName, until: Wanted) -> anyhow::Result<Timestamp> {
     let file = ChangeFile {
         first: object.first,
         last: object.last,
@@ -181,7 +195,10 @@ fn last_received(dir: &Path, object: &ChangesName) -> anyhow::Result<Timestamp> 
     };
     let mut received_ms = 0;
     for changes in file.read()? {
-        received_ms = changes?.received_unix_ms;
+        let next_ms = changes?.received_unix_ms;
+        if !matches!(until, Wanted::Time(time) if time.as_millisecond() < next_ms) {
+            received_ms = next_ms;
+        }
     }
     Ok(Timestamp::from_millisecond(received_ms)?)
 }

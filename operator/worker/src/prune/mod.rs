@@ -90,6 +90,7 @@ async fn apply(
         unreadable,
         catalog,
     } = read_manifests(store, request, &listed, name).await?;
+    let starts = range_starts(&catalog, &manifests, retention, now);
     let mut held = 0;
     if let Some(after) = &request.external_after {
         let prunable = scope::prunable(&catalog, &manifests, after, now);
@@ -110,6 +111,12 @@ async fn apply(
     let counted = if good.is_empty() { &dated } else { &good };
     let retained = |counted: &[DatedBackup]| kept(counted, retention, &request.keep, now);
     let mut kept = retained(counted);
+    kept.extend(
+        dated
+            .iter()
+            .map(|backup| backup.key.clone())
+            .filter(|key| starts.contains(key.as_str())),
+    );
     // An unusable backup takes no place of a good one, but stays as long as a good one of its age: perhaps only the key
     // for its decryption was wrong.
     for unusable in dated.iter().filter(|one| !is_good(one)) {
@@ -149,6 +156,34 @@ async fn apply(
         refused,
         held,
     })
+}
+
+/// Returns the first backup of each recorded range that begins within the retained time. Without it, rules such as `daily`
+/// would widen each short gap to a day.
+fn range_starts<'a>(
+    catalog: &'a Catalog,
+    manifests: &[Manifest],
+    retention: &BackupRetention,
+    now: Timestamp,
+) -> BTreeSet<&'a str> {
+    let dated: Vec<DatedBackup> = manifests
+        .iter()
+        .filter_map(|manifest| whole(manifest, catalog))
+        .collect();
+    let kept = kept(&dated, retention, &[], now);
+    let oldest = dated
+        .iter()
+        .filter(|backup| kept.contains(&backup.key))
+        .map(|backup| backup.taken_at)
+        .min();
+    let starts = catalog
+        .ranges()
+        .filter(|(_, range)| !range.changes.is_empty())
+        .map(|(_, range)| &range.backups[0].artifact);
+    starts
+        .filter(|backup| backup.taken_at.parse().ok() > oldest)
+        .map(|backup| backup.key.as_str())
+        .collect()
 }
 
 struct StoredManifests {

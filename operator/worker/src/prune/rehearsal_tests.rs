@@ -58,7 +58,11 @@ impl Operator<'_> {
             .create(&Manifest::key_of(&key), manifest.encode().unwrap().into())
             .await
             .unwrap();
-        let request = json!({"target": {}, "retention": {"last": self.last}, "schedule": "ns/nightly", "clusterUid": "cluster-uid", "externalAfter": key});
+        self.prune(&key, json!({"last": self.last}), hour).await
+    }
+
+    async fn prune(&self, key: &str, retention: serde_json::Value, hour: i64) -> Vec<String> {
+        let request = json!({"target": {}, "retention": retention, "schedule": "ns/nightly", "clusterUid": "cluster-uid", "externalAfter": key});
         let outcome = within(self.store, &serde_json::from_value(request).unwrap(), at(hour)).await;
         let Ok(Outcome::Pruned { keys, .. }) = outcome else {
             panic!("{outcome:?}")
@@ -155,4 +159,22 @@ async fn without_a_recorder_one_more_backup_is_kept() {
     for (hour, deleted) in [(0, 0), (1, 0), (2, 1), (3, 1)] {
         assert_eq!(operator.back_up(hour).await.len(), deleted);
     }
+}
+
+#[tokio::test]
+async fn neither_daily_rules_nor_an_outdated_copy_shorten_a_range() {
+    let mut operator = Operator {
+        store: &store(),
+        uid: "aaaaaaaa",
+        history: Some(at(0)),
+        last: 100,
+    };
+    operator.back_up(0).await;
+    operator.history = Some(at(24));
+    for hour in 24..=26 {
+        operator.back_up(hour).await;
+    }
+    let key = |hour| format!("{FOLDER}/{}-aaaaaaaa.snap", stamp(at(hour)));
+    assert_eq!(operator.prune(&key(25), json!({"last": 1}), 40).await, [""; 0]);
+    assert_eq!(operator.prune(&key(26), json!({"daily": 14}), 26).await, [key(25)]);
 }

@@ -20,10 +20,11 @@ const HANDOVER_MAX: SignedDuration = SignedDuration::from_mins(1);
 
 /// Returns the keys of the backups. `after`: the newest backup of this operator.
 pub fn prunable(catalog: &Catalog, manifests: &[Manifest], after: &str, now: Timestamp) -> BTreeSet<String> {
+    // A copy also finishes the backup that was running when it was made. By then the original has later ones.
     let Some(own) = catalog
         .histories
         .iter()
-        .find(|history| keys(history).any(|key| key == after))
+        .find(|history| keys(history).last() == Some(after))
     else {
         return BTreeSet::new();
     };
