@@ -96,3 +96,23 @@ fn changing_data_cause_one_write_a_minute_and_the_recorder_outlives_an_outage() 
         assert_eq!(session.get("Deployment", "often-changes"), Some(recorder));
     });
 }
+
+#[test]
+fn retention_waits_while_a_cluster_chooses_from_the_folder() {
+    run(async {
+        let session = Session::begin(World::new());
+        declare(&session, "schedule: '* * * * *', retention: {last: 1}");
+        let folder = "{path: default/main, history: typo, target: {volume: {claimName: shelf}}}";
+        let spec = format!("{{replicas: 1, bootstrap: {{restore: {{source: {{folder: {folder}}}}}}}}}");
+        session.create(&format!(
+            "{{{META}, kind: EtcdCluster, metadata: {{name: standby}}, spec: {spec}}}"
+        ));
+        session
+            .until("three backups", |world| world.state().bucket.len() == 3)
+            .await;
+        session.delete("EtcdCluster", "standby");
+        session
+            .until("retention", |world| world.state().bucket.len() == 1)
+            .await;
+    });
+}

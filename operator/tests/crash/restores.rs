@@ -452,3 +452,25 @@ fn a_moment_that_the_store_lacks_stops_no_member() {
 fn a_newer_choice_does_not_replace_a_finished_restore() {
     run(async { crate::world::two_operators(&of_a_schedule().await, &production(), 0..8).await });
 }
+
+/// Velero has restored two EtcdBackups, and only the older one has found its result yet.
+#[test]
+fn a_restore_by_schedule_waits_for_recreated_backups() {
+    run(async {
+        let session = Session::after(only_a_backup().await).await;
+        let labels = json!({taffrail_crds::SCHEDULE: "often"});
+        session.change("EtcdBackup", "one", json!({"metadata": {"labels": labels}}));
+        let metadata = json!({"name": "two", "labels": labels, "annotations": {taffrail_crds::STORED_AS: "two/key"}});
+        let spec = "{clusterRef: {name: main}, target: {volume: {claimName: later}}}";
+        session.create(&format!(
+            "{{{META}, kind: EtcdBackup, metadata: {metadata}, spec: {spec}}}"
+        ));
+        founding("{scheduleName: often}")(&session);
+        session.ticks(5).await;
+        assert!(
+            session.status("again")["doing"]
+                .to_string()
+                .contains("two is not complete")
+        );
+    });
+}

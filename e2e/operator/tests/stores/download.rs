@@ -234,3 +234,18 @@ async fn a_time_while_the_recorder_was_away_gets_a_warning() {
     );
     assert!(exit.log.contains("the recorder was interrupted"), "{}", exit.log);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_names_the_damaged_backup_that_it_skips() {
+    let scene = Scene::encrypted(program::taffrail()).await;
+    scene.take(1).await;
+    let newest = scene.take(2).await.key;
+    flip_last_byte(&scene.mount_paths.volume.join(&newest));
+    let fetch =
+        json!({"do": "fetch", "key": "shop/demo/nightly", "inFolder": {}, "folder": scene.root.path().join("chosen")});
+    let outcome = format!("{:?}", scene.work(fetch).await);
+    assert!(
+        outcome.contains(&format!("the newer backup {newest} was left out")),
+        "{outcome}"
+    );
+}
