@@ -43,7 +43,8 @@ impl Scene {
             "gcs" => (
                 format!("gs://{}", field("bucket")),
                 vec![(
-                    "GOOGLE_APPLICATION_CREDENTIALS",
+                    // Unlike application default credentials, this file can name another server.
+                    "GOOGLE_SERVICE_ACCOUNT",
                     self.mount_paths
                         .credentials
                         .join("credentials.json")
